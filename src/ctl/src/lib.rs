@@ -13,6 +13,7 @@ mod files;
 #[cfg(test)]
 #[path = "../../admin/src/fixtures.rs"]
 mod fixtures;
+mod history;
 mod leaders;
 mod limits;
 mod members;
@@ -84,6 +85,9 @@ pub enum CtlCommand {
     /// Import or export a group's members, remove or ban those who joined after a given time, or list and lift bans
     #[command(subcommand)]
     Members(bulk::MembersCommand),
+    /// Import groups and messages from another service or cluster, or export them
+    #[command(subcommand)]
+    History(history::HistoryCommand),
     /// Send a request to the Server API
     Api(api::ApiArgs),
     /// Manage an app's Server API keys
@@ -139,6 +143,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Kick(member) => members::kick(member).await,
         CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,
         CtlCommand::Members(command) => bulk::run(command).await,
+        CtlCommand::History(command) => Box::pin(history::run(command)).await,
         CtlCommand::Adopt(args) => adopt::run(args).await,
     }
 }

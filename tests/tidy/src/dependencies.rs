@@ -94,6 +94,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-admin",
             "throng-backup",
             "throng-core",
+            "throng-http",
             "throng-output",
             "throng-protocol",
             "throng-push",

@@ -1,0 +1,163 @@
+//! Validates a line with the protocol's own checks, so that a bad message is refused before it can stop its channel.
+
+use std::path::{Component, Path};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use throng_admin::when;
+use throng_protocol::cluster::import::{BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage};
+use throng_protocol::ids::{FileId, Position, UserId};
+use throng_protocol::model::{self, Attachment, KeptQualities, Permissions, Qualities, ReactionName};
+use throng_protocol::profile::Field;
+
+use super::batch::RESERVE_BYTES;
+use super::format::{self, Channel, Group, Hole, Line, Message};
+
+/// Returns the line in its canonical form: with `at_ms`, and with the users of a direct chat sorted.
+pub fn checked(mut line: Line) -> Result<Line, String> {
+    let text = |field: Field, value: &Option<String>| {
+        field
+            .check(value.as_deref().unwrap_or_default())
+            .map_err(|error| error.to_string())
+    };
+    match &mut line {
+        Line::User(user) => text(Field::DisplayName, &user.display_name)
+            .and(text(Field::AvatarUrl, &user.avatar_url))
+            .and(text(Field::Data, &user.data))?,
+        Line::Group(Group { title, topic, .. }) | Line::Channel(Channel { title, topic, .. }) => {
+            text(Field::Title, title).and(text(Field::Topic, topic))?;
+        }
+        Line::Role(role) => {
+            let is_unknown = |name: &&String| Permissions::NAMES.iter().all(|known| known.0 != name.as_str());
+            if let Some(name) = role.permissions.iter().find(is_unknown) {
+                return Err(format!("unknown permission `{name}`"));
+            }
+        }
+        Line::Direct(direct) => sort_pair(&mut direct.users)?,
+        Line::Message(message) => check_message(message)?,
+        Line::Member(_) | Line::UserGroup(_) | Line::Ban(_) | Line::Access(_) => {}
+    }
+    Ok(line)
+}
+
+fn sort_pair(users: &mut [UserId; 2]) -> Result<(), String> {
+    users.sort();
+    ensure(users[0] != users[1], "a direct chat needs two different users")
+}
+
+fn ensure(holds: bool, reason: &str) -> Result<(), String> {
+    holds.then_some(()).ok_or_else(|| reason.to_owned())
+}
+
+fn check_message(message: &mut Message) -> Result<(), String> {
+    let quotes_elsewhere = message
+        .quote
+        .as_ref()
+        .is_some_and(|quote| quote.channel.is_some());
+    match (&message.group, &message.channel, &mut message.direct) {
+        (Some(_), Some(_), None) => {}
+        (None, None, Some(users)) => {
+            sort_pair(users).and(ensure(
+                !quotes_elsewhere,
+                "a direct chat has no other channel to quote",
+            ))?;
+        }
+        _ => return Err("give either `group` and `channel`, or `direct`".to_owned()),
+    }
+    if !(1..=ID_BYTES_MAX).contains(&message.id.len()) {
+        return Err(format!("a message needs an `id` of 1 to {ID_BYTES_MAX} bytes"));
+    }
+    ensure(
+        message.at.is_some() != message.at_ms.is_some(),
+        "give either `at_ms` or `at`",
+    )?;
+    if let Some(at) = message.at.take() {
+        // The parser also takes durations and numbers, which have no colon.
+        let at_ms = when::parse_moment(&at).ok().filter(|_| at.contains(':'));
+        message.at_ms =
+            Some(at_ms.ok_or("`at` needs a date, a time and a zone, as in 2023-11-14T22:13:20+08:00")?);
+    }
+    imported(message)?
+        .check(when::now_ms())
+        .map_err(|error| error.to_string())?;
+    if message.hole.is_some() {
+        (message.text, message.body, message.quote, message.pinned_ms) = (None, None, None, None);
+    } else if message.body.is_none() {
+        message.text.get_or_insert_default();
+    }
+    let bytes = format::compact(&*message).to_string().len() + RESERVE_BYTES * (2 + message.files.len());
+    ensure(
+        bytes <= BATCH_BYTES_MAX,
+        "the message is too large for a request of 1 MiB",
+    )
+}
+
+/// The message as the route will check it, with placeholders for its root and its uploads.
+fn imported(message: &Message) -> Result<ImportedMessage, String> {
+    let body = match (&message.text, &message.body) {
+        (text, None) => text.clone().unwrap_or_default().into_bytes(),
+        (None, Some(body)) => STANDARD
+            .decode(body)
+            .map_err(|error| format!("`body` is not base64: {error}"))?,
+        _ => return Err("give either `text` or `body`".to_owned()),
+    };
+    let mut attachments = Vec::new();
+    for (id, file) in (1..).zip(&message.files) {
+        for path in file.thumbnail.iter().map(|small| &small.path).chain([&file.path]) {
+            let mut parts = Path::new(path).components();
+            let is_inside = parts.all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+            ensure(
+                is_inside,
+                "a `path` must be relative, and stay inside the file's directory",
+            )?;
+        }
+        let media_type = file.media_type.as_deref().unwrap_or("application/octet-stream");
+        attachments.push(Attachment::new(
+            FileId::new(id),
+            file.name.clone().unwrap_or_default(),
+            media_type,
+            1,
+        ));
+    }
+    let mut reactions = Vec::new();
+    for total in &message.reactions {
+        let name = ReactionName::new(&total.reaction).map_err(|error| format!("`reactions`: {error}"))?;
+        reactions.push((name, total.count));
+    }
+    let format::Mentions {
+        all,
+        users,
+        roles,
+        user_groups,
+    } = message.mentions.clone();
+    let qualities = Qualities {
+        content_type: message.content_type.clone().unwrap_or_default(),
+        mentions: model::Mentions {
+            all,
+            users,
+            roles,
+            user_groups,
+            ..model::Mentions::default()
+        },
+        targets: message.targets.clone(),
+        ..Qualities::default()
+    };
+    Ok(ImportedMessage {
+        at_ms: message.at_ms.unwrap_or_default(),
+        body: body.into(),
+        qualities: Some(Box::new(KeptQualities::from(qualities))),
+        expansion: message.expansion.clone().into_iter().collect(),
+        thread: message.thread.as_ref().map(|_| Position::default()),
+        also_in_channel: message.also_in_channel,
+        attachments,
+        edited_ms: message.edited_ms,
+        pinned_ms: message.pinned_ms,
+        reactions,
+        hole: match message.hole {
+            None => model::Hole::None,
+            Some(Hole::Recalled) => model::Hole::Recalled,
+            Some(Hole::Deleted) => model::Hole::Deleted,
+        },
+        ..ImportedMessage::default()
+    })
+}

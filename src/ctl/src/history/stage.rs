@@ -1,0 +1,279 @@
+//! The temporary database that sorts a history file with constant memory, and the file of refused lines.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use rusqlite::{Connection, OptionalExtension as _, Params, Row};
+use serde_json::{Value, json};
+use throng_output::failure::Failure;
+use throng_output::tell;
+use throng_protocol::cluster::import::message_id;
+
+use super::structure::{PAGE_LINES, text};
+use super::{check, format, reader};
+use crate::api::escape_controls;
+use crate::bulk::progress::Progress;
+
+/// Flags of a channel: what the file says about it.
+pub const DECLARED: u8 = 1;
+pub const HAS_MESSAGES: u8 = 2;
+pub const QUOTED: u8 = 4;
+pub const STAYS_ARCHIVED: u8 = 8;
+
+/// The refused lines that are also printed, and the bytes of each that the refused file repeats.
+const REFUSALS_SHOWN_MAX: u64 = 5;
+const ORIGINAL_BYTES_MAX: usize = 4096;
+
+const TMPFS_MAGIC: i128 = 0x0102_1994;
+
+/// - `excluded` has the groups (with an empty `name`) and channels whose own line was refused: what the cluster
+///   has under that name may be open to other people.
+/// - In `channels`, a direct chat has its two users as `grp` and `name`. `waits` is 0 if the channel is ready for
+///   its next batch, or the line of the message that it waits for.
+/// - `messages` holds only those that are neither stored nor given up.
+const SCHEMA: &str = "
+    PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
+    CREATE TABLE structure (line INTEGER PRIMARY KEY, type, json);
+    CREATE INDEX structure_by_type ON structure (type, line);
+    CREATE TABLE excluded (grp, name, line, PRIMARY KEY (grp, name)) WITHOUT ROWID;
+    CREATE TABLE channels (id INTEGER PRIMARY KEY, direct, grp, name, flags, log, waits INTEGER, at_ms,
+        UNIQUE (direct, grp, name));
+    CREATE INDEX channels_by_turn ON channels (waits, at_ms);
+    CREATE TABLE messages (line INTEGER PRIMARY KEY, channel, hash, at_ms, json, UNIQUE (channel, hash));
+    CREATE INDEX messages_by_time ON messages (channel, at_ms);
+    CREATE TRIGGER wake AFTER DELETE ON messages BEGIN UPDATE channels SET waits = 0 WHERE waits = old.line; END;
+    CREATE TABLE stored (channel, hash, place, root, PRIMARY KEY (channel, hash)) WITHOUT ROWID;
+    CREATE TABLE dropped (line, kind, item, PRIMARY KEY (line, kind, item)) WITHOUT ROWID;";
+
+#[derive(Debug)]
+pub struct Stage {
+    db: Connection,
+    pub refused: Cell<u64>,
+    pub refused_path: PathBuf,
+    /// Created with the first refused line.
+    refused_file: RefCell<Option<fs::File>>,
+}
+
+/// The key under which the cluster knows a message's source id.
+pub fn hash(id: &Value) -> i64 {
+    message_id(text(id)).0.cast_signed()
+}
+
+/// Parses a column of JSON.
+pub fn value(json: &str) -> Value {
+    serde_json::from_str(json).expect("the stage holds valid JSON")
+}
+
+fn failed(error: rusqlite::Error) -> Failure {
+    let next = "set TMPDIR to a directory on a disk with room for twice the unpacked file";
+    Failure::new(format!("staging failed: {error}"), "the temporary database", next)
+}
+
+impl Stage {
+    pub fn new(input: &Path, refused: Option<&Path>) -> Result<Self, Failure> {
+        let beside = if input.is_file() {
+            input
+        } else {
+            Path::new(format::FILE_NAME)
+        };
+        let refused_path = refused.map_or_else(|| beside.with_extension("refused.jsonl"), Path::to_owned);
+        let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+        if identity(input).is_some_and(|input| Some(input) == identity(&refused_path)) {
+            let (what, next) = (
+                "the refused lines would overwrite the input",
+                "pass another path to --refused",
+            );
+            return Err(Failure::usage(what, input.display().to_string(), next));
+        }
+        // SQLite unlinks a database without a name as soon as it creates it, so even a killed process leaves nothing behind.
+        let db = Connection::open("").map_err(failed)?;
+        let is_disk = |dir: &&str| {
+            let found = rustix::fs::statfs(*dir);
+            found.is_ok_and(|found| i128::from(found.f_type) != TMPFS_MAGIC)
+                && tempfile::tempfile_in(dir).is_ok()
+        };
+        let chosen = env::var("TMPDIR").unwrap_or_default();
+        if let Some(dir) = [chosen.as_str(), "/var/tmp", "/tmp", "."]
+            .into_iter()
+            .find(is_disk)
+        {
+            db.pragma_update(None, "temp_store_directory", dir)
+                .map_err(failed)?;
+        }
+        db.set_prepared_statement_cache_capacity(64);
+        db.execute_batch(SCHEMA).map_err(failed)?;
+        Ok(Self {
+            db,
+            refused: Cell::new(0),
+            refused_path,
+            refused_file: RefCell::new(None),
+        })
+    }
+
+    pub fn run(&self, sql: &str, params: impl Params) -> Result<usize, Failure> {
+        let mut statement = self.db.prepare_cached(sql).map_err(failed)?;
+        statement.execute(params).map_err(failed)
+    }
+
+    /// The first row of a query, as a tuple.
+    pub fn row<T>(&self, sql: &str, params: impl Params) -> Result<Option<T>, Failure>
+    where
+        T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
+    {
+        let mut statement = self.db.prepare_cached(sql).map_err(failed)?;
+        let row: rusqlite::Result<T> = statement.query_row(params, |row| row.try_into());
+        row.optional().map_err(failed)
+    }
+
+    /// The first value of a query, or 0 if it has no rows.
+    pub fn number(&self, sql: &str, params: impl Params) -> Result<u64, Failure> {
+        Ok(self.row::<(u64,)>(sql, params)?.map_or(0, |row| row.0))
+    }
+
+    /// Stages the valid lines of a file and refuses the others. Returns the number of lines.
+    pub fn load(&self, path: &Path) -> Result<u64, Failure> {
+        let mut progress = Progress::start();
+        reader::read(path, |line, bytes| {
+            progress.report(format_args!("{line} lines read"));
+            let json = match reader::json(bytes) {
+                Ok(json) => json,
+                Err(reason) => return self.refuse(line, &reason, bytes),
+            };
+            match reader::parse(&json).and_then(check::checked) {
+                Ok(valid) => self.add(line, &format::compact(&valid), bytes),
+                Err(reason) => self
+                    .exclude(line, &json)
+                    .and_then(|()| self.refuse(line, &reason, bytes)),
+            }
+        })
+    }
+
+    fn add(&self, line: u64, json: &Value, original: &[u8]) -> Result<(), Failure> {
+        let kind = text(&json["type"]);
+        let (group, pair) = (&json["group"], json.get("direct").unwrap_or(&json["users"]));
+        let own = |flags| match group.is_null() {
+            true => self.channel(true, &pair[0], &pair[1], flags),
+            false => self.channel(false, group, &json["channel"], flags),
+        };
+        if kind != "message" {
+            if matches!(kind, "channel" | "direct") {
+                own(DECLARED
+                    | if json["archived"] == true {
+                        STAYS_ARCHIVED
+                    } else {
+                        0
+                    })?;
+            }
+            let sql = "INSERT INTO structure VALUES (?, ?, ?)";
+            return self.run(sql, (line, kind, json.to_string())).map(drop);
+        }
+        if let Some(quoted) = json["quote"].get("channel") {
+            self.channel(false, group, quoted, QUOTED)?;
+        }
+        let (channel, hash) = (own(HAS_MESSAGES)?, hash(&json["id"]));
+        let row = (line, channel, hash, json["at_ms"].as_u64(), json.to_string());
+        if self.run("INSERT OR IGNORE INTO messages VALUES (?, ?, ?, ?, ?)", row)? == 0 {
+            let first = self.number(
+                "SELECT line FROM messages WHERE channel = ? AND hash = ?",
+                (channel, hash),
+            )?;
+            self.refuse(line, &format!("duplicate id: line {first} has it too"), original)?;
+        }
+        Ok(())
+    }
+
+    /// Finds or adds a channel, sets flags, and returns its id.
+    pub fn channel(&self, direct: bool, group: &Value, name: &Value, flags: u8) -> Result<u64, Failure> {
+        let key = (direct, group.as_str(), name.as_str(), flags);
+        let find = "SELECT id FROM channels WHERE direct = ? AND grp = ? AND name = ? AND flags | ? = flags";
+        let upsert = "INSERT INTO channels (direct, grp, name, flags, log) VALUES (?1, ?2, ?3, ?4, '{}')
+            ON CONFLICT DO UPDATE SET flags = flags | ?4";
+        match self.number(find, key)? {
+            0 => self.run(upsert, key).and_then(|_| self.number(find, key)),
+            id => Ok(id),
+        }
+    }
+
+    /// The next page of structure lines of a type. Refuses those of a refused group.
+    pub fn structure(&self, kind: &str, mut after: u64) -> Result<Vec<(u64, Value)>, Failure> {
+        let sql = "SELECT line, json FROM structure WHERE type = ? AND line > ? ORDER BY line LIMIT 1";
+        let mut page = Vec::new();
+        while page.len() < PAGE_LINES
+            && let Some((line, json)) = self.row::<(u64, String)>(sql, (kind, after))?
+        {
+            let json = value(&json);
+            match self.excluded(text(&json["group"]), "")? {
+                Some(reason) => self.refuse_structure(line, &reason, false)?,
+                None => page.push((line, json)),
+            }
+            after = line;
+        }
+        Ok(page)
+    }
+
+    /// With `excludes`, a refused group or channel gets no messages either.
+    pub fn refuse_structure(&self, line: u64, reason: &str, excludes: bool) -> Result<(), Failure> {
+        let Some((json,)) = self.row::<(String,)>("SELECT json FROM structure WHERE line = ?", [line])?
+        else {
+            return Ok(());
+        };
+        self.run("DELETE FROM structure WHERE line = ?", [line])?;
+        if excludes {
+            self.exclude(line, &value(&json))?;
+        }
+        self.refuse(line, reason, json.as_bytes())
+    }
+
+    fn exclude(&self, line: u64, json: &Value) -> Result<(), Failure> {
+        let name = match json["type"].as_str() {
+            Some("group") => Some(""),
+            Some("channel") => json["channel"].as_str(),
+            _ => None,
+        };
+        // An empty name would stand for something else. The statement ignores a row with a null.
+        let name = name.filter(|_| json["group"] != "" && json["channel"] != "");
+        let sql = "INSERT OR IGNORE INTO excluded VALUES (?, ?, ?)";
+        self.run(sql, (json["group"].as_str(), name, line)).map(drop)
+    }
+
+    /// Why nothing may be imported into a channel.
+    pub fn excluded(&self, group: &str, channel: &str) -> Result<Option<String>, Failure> {
+        let line = self.number(
+            "SELECT line FROM excluded WHERE grp = ? AND name IN ('', ?)",
+            (group, channel),
+        )?;
+        Ok((line > 0).then(|| format!("its group or channel was refused in line {line}")))
+    }
+
+    pub fn refuse(&self, line: u64, reason: &str, original: &[u8]) -> Result<(), Failure> {
+        let reason = &reason[..reason.floor_char_boundary(ORIGINAL_BYTES_MAX)];
+        if self.refused.replace(self.refused.get() + 1) < REFUSALS_SHOWN_MAX {
+            tell::note(format_args!(
+                "line {line} is refused: {}",
+                escape_controls(reason)
+            ));
+        }
+        let original = String::from_utf8_lossy(original.get(..ORIGINAL_BYTES_MAX).unwrap_or(original));
+        let entry = json!({ "line": line, "reason": reason, "original": original });
+        let write = || -> io::Result<()> {
+            let mut file = self
+                .refused_file
+                .take()
+                .map_or_else(|| fs::File::create(&self.refused_path), Ok)?;
+            file.write_all(format!("{entry}\n").as_bytes())?;
+            self.refused_file.replace(Some(file));
+            Ok(())
+        };
+        write().map_err(|error| {
+            let what = format!("the refused lines cannot be written: {error}");
+            Failure::new(
+                what,
+                self.refused_path.display().to_string(),
+                "pass a writable path to --refused",
+            )
+        })
+    }
+}

@@ -1,0 +1,155 @@
+use std::fs;
+use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use super::batch::Log;
+use super::*;
+
+/// A message of the group `g`, `ms` after a fixed time.
+fn message(channel: &str, id: &str, ms: u64, rest: &str) -> String {
+    let at_ms = 1_700_000_000_000 + ms;
+    format!(r#"{{"type":"message","group":"g","channel":"{channel}","id":{id},"at_ms":{at_ms}{rest}}}"#)
+}
+
+/// The report and the refused file.
+async fn dry_run(bytes: impl AsRef<[u8]>) -> Result<(Value, String), Failure> {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(format::FILE_NAME), bytes).unwrap();
+    let (file, patience) = (dir.path().to_owned(), Duration::ZERO);
+    let args = ImportArgs {
+        file,
+        cluster: None,
+        dry_run: true,
+        finish: false,
+        refused: None,
+        patience,
+        json: true,
+    };
+    let report = import(&args, None).await?;
+    let refused = fs::read_to_string(dir.path().join("history.refused.jsonl"));
+    Ok((report, refused.unwrap_or_default()))
+}
+
+#[tokio::test]
+async fn encodings_are_read_alike_and_other_formats_are_named() {
+    let text = format!(
+        "\u{feff}{}\r\n\r\n{}",
+        message("a", "1", 0, ""),
+        message("a", "2", 0, r#","text":null"#)
+    );
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(text.as_bytes()).unwrap();
+    let (gzip, utf16) = (
+        gzip.finish().unwrap(),
+        text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(),
+    );
+    for bytes in [text.as_bytes(), gzip.as_slice(), utf16.as_slice()] {
+        assert_eq!(dry_run(bytes).await.unwrap().0["imported"], 2);
+    }
+    assert!(dry_run(&gzip[..gzip.len() - 4]).await.is_err());
+    for (bytes, kind) in [
+        ("[{}]", "array"),
+        ("PK\x03\x04", "ZIP"),
+        ("id,text", "CSV"),
+        ("\n", "empty"),
+    ] {
+        assert!(dry_run(bytes).await.unwrap_err().what.contains(kind), "{kind}");
+    }
+}
+
+#[tokio::test]
+async fn bad_lines_are_refused_with_their_reasons() {
+    let direct = |at: &str| format!(r#"{{"type":"message","direct":["b","a"],"id":"x","at":"{at}"}}"#);
+    let cases = [
+        (message("a", r#""1""#, 0, ""), "duplicate id: line 1"),
+        (message("a", "2", 0, r#","txt":"a""#), "unknown field `txt`"),
+        (message("a", "3", 0, r#","sender":"""#), "sender: a name"),
+        (message("a", "4", 0, r#","edited_ms":1700000000"#), "seconds"),
+        (
+            message("a", "5", 0, r#","files":[{"path":"../a"}]"#),
+            "stay inside",
+        ),
+        (direct("2023-11-14T22:13:20"), "zone"),
+        (" ".repeat(reader::LINE_BYTES_MAX) + "{}", "at most"),
+        (
+            r#"{"type":"channel","group":"g","channel":"b","privat":true}"#.to_owned(),
+            "privat",
+        ),
+        (message("b", "1", 0, ""), "refused in line 10"),
+    ];
+    let mut lines = vec![message("a", "1", 0, ""), direct("2023-11-14T22:13:20.123+08:00")];
+    lines.extend(cases.iter().map(|case| case.0.clone()));
+    let (report, refused) = dry_run(lines.join("\n")).await.unwrap();
+    assert_eq!(
+        (&report["imported"], &report["refused"]),
+        (&json!(2), &json!(cases.len()))
+    );
+    for (entry, (_, reason)) in refused.lines().map(stage::value).zip(cases) {
+        assert!(entry["reason"].as_str().unwrap().contains(reason), "{entry}");
+    }
+}
+
+#[tokio::test]
+async fn channels_wait_for_each_other_and_only_a_cycle_loses_a_quote() {
+    let quoting = |channel: &str, id: u64, ms: u64, other: &str, quoted: u64| {
+        message(
+            channel,
+            &id.to_string(),
+            ms,
+            &format!(r#","quote":{{"channel":"{other}","id":{quoted}}}"#),
+        )
+    };
+    let mut lines = vec![
+        message("b", "0", 0, ""),
+        quoting("a", 50, 50, "b", 50),
+        quoting("b", 50, 50, "a", 50),
+    ];
+    lines.extend((1..20).flat_map(|id| [quoting("a", id, id, "b", id - 1), quoting("b", id, id, "a", id)]));
+    let (report, _) = dry_run(lines.join("\n")).await.unwrap();
+    assert_eq!(
+        (&report["imported"], &report["dropped"]["quotes"]),
+        (&json!(41), &json!(1))
+    );
+}
+
+#[test]
+fn a_batch_is_sorted_and_refers_to_computed_places() {
+    let lines = [
+        message("a", "4", 3, r#","thread":3,"quote":{"id":3}"#),
+        message(
+            "a",
+            "1700000000.000100",
+            1,
+            r#","thread":4,"also_in_channel":true,"files":[{"path":"gone"}]"#,
+        ),
+        message("a", "3", 1, r#","thread":"1700000000.000100","quote":{"id":4}"#),
+    ];
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(format::FILE_NAME);
+    fs::write(&path, lines.join("\n")).unwrap();
+    let (stage, files) = (Stage::new(&path, None).unwrap(), Files::new(dir.path()).unwrap());
+    stage.load(&path).unwrap();
+    let log = Log {
+        epoch: 2,
+        head: 10,
+        ..Log::default()
+    };
+    let batch = batch::plan(&stage, &files, 1, &log, false).unwrap();
+    let sent = batch.messages.iter().map(|(_, _, json)| {
+        json!([
+            json["id"],
+            json["thread"],
+            json["qualities"]["quote"]["place"],
+            json["also_in_channel"]
+        ])
+    });
+    let expected = json!([
+        ["1700000000.000100", null, null, null],
+        ["3", "2-11", null, null],
+        ["4", "2-11", "2-12", null]
+    ]);
+    assert_eq!((sent.collect::<Value>(), batch.seqs), (expected, 5));
+    assert_eq!(stage.number("SELECT count(*) FROM dropped", []), Ok(3));
+}
