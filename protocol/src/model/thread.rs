@@ -46,6 +46,6 @@ pub struct Replying {
     pub added: Vec<UserNumber>,
     /// A skip pointer: the last earlier entry that is neither a publication nor a reply that is only in its thread.
     pub last_in_channel: Seq,
-    /// An imported reply never counts as unread. It cannot say so by `uncounted`, which would hide it from the channel.
+    /// Replaces `uncounted` in an imported reply or hole that belongs in the channel, from which `uncounted` would hide it.
     pub is_imported: bool,
 }

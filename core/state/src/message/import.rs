@@ -153,7 +153,10 @@ impl Importing<'_> {
             thread: message.thread,
             ..given.said.into()
         };
-        (kept.said.uncounted, kept.said.low) = (!message.also_in_channel, false);
+        // Clients leave uncounted replies and holes out of the channel.
+        let is_root_hole = message.hole != Hole::None && message.thread.is_none();
+        kept.replying.is_imported = message.also_in_channel || is_root_hole;
+        (kept.said.uncounted, kept.said.low) = (!kept.replying.is_imported, false);
         for (user, number) in kept.said.targets.iter_mut().zip(&kept.target_numbers) {
             *user = unless_erased(view, user.clone(), *number)?;
         }
@@ -169,7 +172,6 @@ impl Importing<'_> {
                 position: root,
                 ..Quote::default()
             });
-            kept.replying.is_imported = true;
             kept.replying.last_in_channel =
                 publication::last_in_channel(view, self.log.info.number, tail.head)?;
         }

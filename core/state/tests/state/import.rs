@@ -8,7 +8,7 @@ use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{Change, Hole, KeptQualities, KeptQuote, Qualities, Quote, ReactionAction};
 use throng_state::command::{ImportCommand, MessageCommand};
 use throng_state::erasure::Task;
-use throng_state::record::{Record as _, TailRecord};
+use throng_state::record::{EntryRecord, Record as _, TailRecord};
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, files, keys, query};
 
@@ -97,6 +97,10 @@ fn messages_keep_their_time_and_annotations_and_are_unread_for_nobody() {
     let hole = &entries[1];
     assert_eq!((hole.hole, hole.sender_number), (Hole::Recalled, ERASED_SENDER));
     assert!(hole.annotations.is_none() && entries[5].is_publication());
+    let key = keys::entry(C, Seq(2));
+    let stored = EntryRecord::decode(&key, &shard.records[&key]).expect("an entry");
+    let options = stored.qualities.expect("options");
+    assert!(options.is_uncounted() && !options.said.uncounted);
     let row = query::unread(shard, &ask(C, None), &message(2, 0, "").claims, NOW).present();
     assert_eq!((row.count, row.mentions), (0, 0));
     let tail = TailRecord::decode(&keys::tail(C), &shard.records[&keys::tail(C)]).expect("a tail");

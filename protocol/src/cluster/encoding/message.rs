@@ -89,7 +89,7 @@ pub struct MessageOptions {
     #[serde(with = "Since::<3>")]
     push: Option<PushOptions>,
     #[serde(with = "Since::<4>")]
-    reply: Option<Box<(Position, model::Replying)>>,
+    reply: Option<Box<(Option<Position>, model::Replying)>>,
     #[serde(with = "Since::<4>")]
     attachments: Vec<model::Attachment>,
 }
@@ -269,8 +269,9 @@ impl From<Option<Box<model::KeptQualities>>> for MessageOptions {
             text: options.push_text.clone(),
             silent: options.silent,
         });
-        let reply = |kept: &model::KeptQualities| Some(Box::new((kept.thread?, kept.replying.clone())));
-        let reply = options.as_deref().and_then(reply);
+        let has_reply = |kept: &&model::KeptQualities| kept.thread.is_some() || kept.replying.is_imported;
+        let reply = options.as_deref().filter(has_reply);
+        let reply = reply.map(|kept| Box::new((kept.thread, kept.replying.clone())));
         let qualities = options.and_then(model::KeptQualities::without_push_options);
         Self {
             qualities: qualities.map(|qualities| (*qualities).into()),
@@ -291,7 +292,7 @@ impl From<MessageOptions> for Option<Box<model::KeptQualities>> {
         }
         if let Some(reply) = encoded.reply {
             let options = options.get_or_insert_default();
-            (options.thread, options.replying) = (Some(reply.0), reply.1);
+            (options.thread, options.replying) = *reply;
         }
         if !encoded.attachments.is_empty() {
             options.get_or_insert_default().attachments = encoded.attachments;
