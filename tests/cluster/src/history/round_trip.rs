@@ -58,7 +58,8 @@ pub(super) async fn check(first: &Stage, second: &Stage, report: &mut Report) ->
 
     let zoned = r#""at":"2023-11-15T06:13:20.123+08:00""#;
     let source = lines.join("\n").replace(zoned, r#""at_ms":1700000000123"#);
-    fs::write(&file, source)?;
+    // History does not show the thread of a hole.
+    fs::write(&file, source.replace(r#""deleted","thread":"2""#, r#""deleted""#))?;
     let export = first.export("moved", CHATS).await?;
     report.compare(&Lines::read(&file)?, &export)?;
     until(async || Ok(ann.send_message(&club, &hall, message(4)).await.is_ok())).await?;
