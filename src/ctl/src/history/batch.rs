@@ -100,8 +100,8 @@ pub fn plan(
         {
             Some(found) => Ok(Some(found.clone())),
             None => stage.row(
-                "SELECT place, root FROM stored WHERE channel = ? AND hash = ?",
-                (within, stage::hash(id)),
+                "SELECT place, root FROM stored WHERE channel = ? AND hash = ? AND at_ms <= ?",
+                (within, stage::hash(id), at_ms),
             ),
         };
         let mut quote = None;

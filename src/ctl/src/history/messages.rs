@@ -340,9 +340,9 @@ impl<'a> Import<'a> {
 
     /// Notes that a message is the last one in its channel's log.
     fn record(&self, channel: &mut Channel, placed: &Placed, count: &Cell<u64>) -> Result<(), Failure> {
-        let row = (channel.id, placed.hash, &placed.place, &placed.root);
+        let row = (channel.id, placed.hash, placed.at_ms, &placed.place, &placed.root);
         self.stage
-            .run("INSERT OR IGNORE INTO stored VALUES (?, ?, ?, ?)", row)?;
+            .run("INSERT OR IGNORE INTO stored VALUES (?, ?, ?, ?, ?)", row)?;
         let sql = "SELECT at_ms, line FROM messages WHERE channel = ? AND hash = ?";
         let staged: Option<(u64, u64)> = self.stage.row(sql, (channel.id, placed.hash))?;
         channel.log.last = staged.unwrap_or((placed.at_ms, u64::MAX));

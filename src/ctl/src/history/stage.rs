@@ -45,7 +45,7 @@ const SCHEMA: &str = "
     CREATE TABLE messages (line INTEGER PRIMARY KEY, channel, hash, at_ms, json, UNIQUE (channel, hash));
     CREATE INDEX messages_by_time ON messages (channel, at_ms);
     CREATE TRIGGER wake AFTER DELETE ON messages BEGIN UPDATE channels SET waits = 0 WHERE waits = old.line; END;
-    CREATE TABLE stored (channel, hash, place, root, PRIMARY KEY (channel, hash)) WITHOUT ROWID;
+    CREATE TABLE stored (channel, hash, at_ms, place, root, PRIMARY KEY (channel, hash)) WITHOUT ROWID;
     CREATE TABLE dropped (line, kind, item, PRIMARY KEY (line, kind, item)) WITHOUT ROWID;";
 
 #[derive(Debug)]

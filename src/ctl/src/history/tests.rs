@@ -92,7 +92,7 @@ async fn bad_lines_are_refused_with_their_reasons() {
 }
 
 #[tokio::test]
-async fn channels_wait_for_each_other_and_only_a_cycle_loses_a_quote() {
+async fn channels_wait_for_each_other_and_only_a_cycle_or_a_later_original_loses_a_quote() {
     let quoting = |channel: &str, id: u64, ms: u64, other: &str, quoted: u64| {
         message(
             channel,
@@ -105,12 +105,14 @@ async fn channels_wait_for_each_other_and_only_a_cycle_loses_a_quote() {
         message("b", "0", 0, ""),
         quoting("a", 50, 50, "b", 50),
         quoting("b", 50, 50, "a", 50),
+        message("c", "1", 1, ""),
+        quoting("d", 0, 0, "c", 1),
     ];
     lines.extend((1..20).flat_map(|id| [quoting("a", id, id, "b", id - 1), quoting("b", id, id, "a", id)]));
     let (report, _) = dry_run(lines.join("\n")).await.unwrap();
     assert_eq!(
         (&report["imported"], &report["dropped"]["quotes"]),
-        (&json!(41), &json!(1))
+        (&json!(43), &json!(2))
     );
 }
 
