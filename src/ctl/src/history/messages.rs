@@ -292,7 +292,16 @@ impl<'a> Import<'a> {
                 .messages
                 .get(index.unwrap_or(0))
                 .map_or(0, |message| message.0);
-            self.stop(channel, line, &refusal.failure.what)?;
+            // Retention may have removed the original, and history does not show that a hole is a reply.
+            let name = field.split('.').skip(1).find(|name| *name != "qualities");
+            match name.filter(|name| matches!(*name, "thread" | "quote")) {
+                Some(key) => {
+                    let sql = "UPDATE messages SET json = json_remove(json, '$.' || ?) WHERE line = ?";
+                    self.stage.run(sql, (key, line))?;
+                    batch::omit(self.stage, line, key, 0)?;
+                }
+                None => self.stop(channel, line, &refusal.failure.what)?,
+            }
         }
         Ok(false)
     }
