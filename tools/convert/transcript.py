@@ -17,7 +17,7 @@ def transcript_arguments(description: str | None, channel: str) -> argparse.Argu
     add = (parser := arguments(description)).add_argument
     add("--public", action="append", default=[], metavar=channel, help="open it to all members; '*' opens all")
     add("--admit-authors", action="store_true", help="admit users wherever they wrote, even if they have left since")
-    add("--creator", default="(import)", metavar="USER", help="the owner of the groups")
+    add("--creator", metavar="USER", help="the owner of the groups; by default they have none")
     add("--files", type=Path, metavar="DIR", help="a directory of downloaded files")
     return parser
 
