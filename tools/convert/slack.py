@@ -82,18 +82,21 @@ class Slack:
 
     def write_members(self) -> dict[str, str]:
         members: dict[str, str] = {}
-        for id, user in sorted(self.users.items(), key=lambda item: (not item[1].get("is_primary_owner"), item[0])):
+        owners = (id for id, user in self.users.items() if user.get("is_primary_owner"))
+        # The import refuses a group whose creator has changed, so names.json keeps the first one.
+        owner = self.history.names.setdefault("creator:id", next(owners, ""))
+        for id, user in sorted(self.users.items()):
             name = self.user(id)
             # A member reads every public channel, which a guest could not.
             if any(user.get(key) for key in ("deleted", "is_bot", "is_restricted", "is_ultra_restricted")):
                 self.history.omitted["memberships of bots, guests and deactivated users"] += 1
             elif id != "USLACKBOT":
-                self.history.omitted["administrator roles"] += bool(members and user.get("is_admin"))
+                self.history.omitted["administrator roles"] += bool(id != owner and user.get("is_admin"))
                 self.history.line("member", group=self.group, user=name)
                 members[id] = name
         if not members:
-            raise BadInput("the export has no users.json with an active member, who would own the group")
-        self.history.line("group", group=self.group, creator=next(iter(members.values())), join="closed")
+            raise BadInput("the export has no users.json with an active member")
+        self.history.line("group", group=self.group, creator=owner and self.user(owner), join="closed")
         return members
 
     def write_chat(self, item: Json, members: dict[str, str]) -> Json:

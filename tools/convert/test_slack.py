@@ -41,6 +41,11 @@ class SlackTest(unittest.TestCase):
         self.convert({"channels.json": [{"id": "C1", "name": "日本"}], **day})
         self.assertIn(f'"channel": "general", "id": "{TS}"'.encode(), (self.out / "history.jsonl").read_bytes())
 
+    def test_the_creator_outlasts_a_change_of_owner(self) -> None:
+        self.convert()
+        self.convert({"users.json": [{"id": "U1", "name": "ann"}, {"id": "U2", "is_primary_owner": True}]})
+        self.assertIn(b'"creator": "ann"', (self.out / "history.jsonl").read_bytes())
+
     def test_messages_stay_within_the_limits(self) -> None:
         large = {"ts": TS, "text": "".join(f"<@W{n}>" for n in range(101)) + "é" * 70_000, "files": [{"id": "F1"}] * 11}
         large["reactions"] = [{"name": f"custom{n}", "count": 1} for n in range(51)]
