@@ -12,6 +12,7 @@ from typing import Any
 from history import BadInput, History, Json, Source, arguments, emoji, repaired, run
 
 LISTS = ("channels", "groups", "mpims", "dms")
+NOT_MEMBERS = ("deleted", "is_bot", "is_restricted", "is_ultra_restricted", "is_stranger")
 # The other subtypes are notices, such as `channel_join`.
 CONTENT = re.compile(r"|tombstone|(bot|me)_message|(thread|reply)_broadcast|file_\w+|document_\w+|slackbot_response")
 # Code and references, inside which nothing is formatted.
@@ -55,8 +56,10 @@ class Slack:
         if len(roots) != 1:
             raise BadInput(f"{source.path} is not a Slack export: it has {len(roots)} directories with a channels.json")
         root, folders, days = roots.pop(), {}, []
-        for user in self.objects(source, f"{root}org_users.json") + self.objects(source, f"{root}users.json"):
-            self.users[user["id"]] = user
+        # Beside a users.json, org_users.json has the people of the organization's other workspaces.
+        for user in self.objects(source, f"{root}org_users.json"):
+            self.users[user["id"]] = {**user, "is_stranger": True} if f"{root}users.json" in source.entries else user
+        self.users.update({user["id"]: user for user in self.objects(source, f"{root}users.json")})
         for kind in LISTS:
             for item in self.objects(source, f"{root}{kind}.json"):
                 self.conversations[item["id"]] = {**item, "kind": kind}
@@ -88,8 +91,8 @@ class Slack:
         for id, user in sorted(self.users.items()):
             name = self.user(id)
             # A member reads every public channel, which a guest could not.
-            if any(user.get(key) for key in ("deleted", "is_bot", "is_restricted", "is_ultra_restricted")):
-                self.history.omitted["memberships of bots, guests and deactivated users"] += 1
+            if any(user.get(key) for key in NOT_MEMBERS):
+                self.history.omitted["memberships of bots, guests, outsiders and deactivated users"] += 1
             elif id != "USLACKBOT":
                 self.history.omitted["administrator roles"] += bool(id != owner and user.get("is_admin"))
                 self.history.line("member", group=self.group, user=name)

@@ -46,6 +46,11 @@ class SlackTest(unittest.TestCase):
         self.convert({"users.json": [{"id": "U1", "name": "ann"}, {"id": "U2", "is_primary_owner": True}]})
         self.assertIn(b'"creator": "ann"', (self.out / "history.jsonl").read_bytes())
 
+    def test_people_of_other_workspaces_do_not_become_members(self) -> None:
+        users = [{"id": "U1"}, {"id": "W1", "is_stranger": True}]
+        self.convert({"users.json": users, "org_users.json": [{"id": "W2"}]})
+        self.assertEqual((self.out / "history.jsonl").read_bytes().count(b'"type": "member"'), 1)
+
     def test_messages_stay_within_the_limits(self) -> None:
         large = {"ts": TS, "text": "".join(f"<@W{n}>" for n in range(101)) + "é" * 70_000, "files": [{"id": "F1"}] * 11}
         large["reactions"] = [{"name": f"custom{n}", "count": 1} for n in range(51)]
