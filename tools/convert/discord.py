@@ -130,10 +130,10 @@ class Converter:
         # Only its authors identify a direct chat. A later export may lack one, so names.json keeps the decision.
         if kind in ("DirectTextChat", "1") and f"direct:{id}" not in history.names:
             authors = (one["author"] for path, of in self.exports if of == id for one in self.messages(path))
-            people = sorted({self.user(author) for author in authors if not author.get("isBot")})
-            history.names[f"direct:{id}"] = "\n".join(people) if len(people) == 2 else ""
+            people = {author["id"]: self.user(author) for author in authors if not author.get("isBot")}
+            history.names[f"direct:{id}"] = " ".join(people) if len(people) == 2 else ""
         if pair := history.names.get(f"direct:{id}"):
-            return {"direct": pair.split("\n")}
+            return {"direct": [history.names[f"user:{user}"] for user in pair.split()]}
         group = add_group(self.args, history, guild["id"], guild["name"], guild["name"])
         chat = {"group": group, "channel": history.name(f"channel of {guild['id']}", id, channel["name"])}
         channel["private"] = kind in NEVER_PUBLIC or not {"*", id, channel["name"]} & set(self.args.public)

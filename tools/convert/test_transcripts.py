@@ -28,6 +28,12 @@ class Transcripts(unittest.TestCase):
         found = self.convert("discord", DISCORD / "export", "--admit-authors", "--public=general", "--public=secret")
         self.assertEqual(found, (DISCORD / "golden.jsonl").read_text("utf-8"))
 
+    def test_a_direct_chat_follows_edited_names(self) -> None:
+        self.convert("discord", DISCORD / "export/direct.json")
+        names = self.dir / "out/names.json"
+        names.write_text(names.read_text().replace('"ann"', '"cat"'))
+        self.assertIn('"direct": ["bob", "cat"]', self.convert("discord", DISCORD / "export/direct.json"))
+
     def test_discord_streams_admits_nobody_and_refuses_damage(self) -> None:
         export, path = json.loads((DISCORD / "export/private-thread.json").read_bytes()), self.dir / "long.json"
         export["messages"] = [{**export["messages"][0], "id": str(id)} for id in range(1000)]
