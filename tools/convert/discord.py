@@ -75,6 +75,7 @@ class Converter:
         self.args, self.history = args, history
         self.channels: dict[str, Json] = {}
         self.threads: dict[str, Json] = {}
+        self.roles: set[str] = set()
         self.exports: list[tuple[Path, str]] = []
 
     def convert(self) -> None:
@@ -148,6 +149,8 @@ class Converter:
             return
         sender, at_ms = self.user(author), epoch_ms(message["timestamp"])
         history.line("user", user=sender, display_name=author.get("nickname"), avatar_url=author.get("avatarUrl"))
+        self.roles.update(role["id"] for role in author.get("roles") or [])
+        history.omitted["roles of authors"] = len(self.roles)
         is_deleted = re.fullmatch(r"Deleted User( \w+)?|deleted_user_\w+", author["name"])
         if self.args.admit_authors and "group" in chat and not is_deleted and not author.get("isBot"):
             channel = self.channels[self.threads[source]["categoryId"] if source in self.threads else source]
