@@ -80,6 +80,8 @@ class Converter:
 
     def convert(self) -> None:
         args, history = self.args, self.history
+        if args.files and not args.files.is_dir():
+            raise BadInput(f"--files: {args.files} is not a directory")
         skipped = {folder.resolve() for folder in (args.out, args.files) if folder}
         for given in args.inputs:
             for path in sorted(given.rglob("[!.]*.json")) if given.is_dir() else [given]:

@@ -156,6 +156,8 @@ def convert(args: argparse.Namespace, history: History) -> None:
     query, files, apps = history.database.execute, Source(args.files) if args.files else None, set()
     names: dict[str, str] = {}
     known: set[str] = set()
+    if args.zone and not re.fullmatch(r"Z|[+-]\d\d:\d\d", args.zone):
+        raise BadInput("--zone takes an offset, such as --zone=+08:00 or --zone=-05:00")
     query("CREATE TABLE log (chat, target, is_change, rank, id, at, record, place, UNIQUE (chat, target, rank, id))")
     for line in logs(history, args.inputs):
         record = json.loads(line, strict=False)
