@@ -139,9 +139,8 @@ def chat_of(args: argparse.Namespace, history: History, key: str, record: Json, 
         return {"direct": [name(id) for id in ids]}
     channel = str(record.get("busChannel") or DEFAULT_CHANNEL) if kind == SUPER_GROUP else "chat"
     chat = {"group": add_group(args, history, f"{kind}/{ids[0]}", ids[0]), "channel": name(channel)}
-    # In RongCloud only a super group's channels other than the default one can be private.
-    private = kind == SUPER_GROUP and channel != DEFAULT_CHANNEL
-    private = private and not any(fnmatchcase(f"{ids[0]}/{channel}", pattern) for pattern in args.public)
+    # The default channel is no exception: it also gets the lines that do not name their channel.
+    private = kind == SUPER_GROUP and not any(fnmatchcase(f"{ids[0]}/{channel}", glob) for glob in args.public)
     if ascii(chat) not in known:
         known.add(ascii(chat))
         history.omitted["ids of groups, which collide (see names.json)"] += chat["group"] != ids[0]
