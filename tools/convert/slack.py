@@ -41,6 +41,7 @@ class Slack:
         self.users: dict[str, Json] = {}
         self.conversations: dict[str, Json] = {}
         self.files: dict[str, tuple[Source, str]] = {}
+        self.tombstones: set[tuple[str, str]] = set()
 
     def objects(self, source: Source, name: str) -> list[Json]:
         self.history.where = f"{source.path}: {name}"
@@ -127,6 +128,7 @@ class Slack:
             return "@everyone"
         if target.startswith("#"):
             return "#" + self.history.names.get(f"channel:{target[1:]}", shown or target[1:])
+        self.history.omitted["mentions of user groups"] += target.startswith("!subteam")
         if target.startswith("!") or is_code or not shown or shown == target:
             return shown or target
         link = target.replace("(", "%28").replace(")", "%29").replace(" ", "%20")
@@ -182,6 +184,8 @@ class Slack:
         profile = item.get("user_profile") or item.get("bot_profile") or {"name": item.get("username")}
         # Skin tones count as one reaction, as Slack shows them.
         codes = [(one["name"].split(":")[0], int(one["count"])) for one in item.get("reactions") or []]
+        if subtype == "tombstone":
+            self.tombstones.add((str(chat), ts))
         self.history.message(
             chat,
             ts,
@@ -190,7 +194,8 @@ class Slack:
             sender=author and subtype != "tombstone" and self.user(author, profile if profile.get("name") else None),
             **self.content(item),
             thread=root != ts and root,
-            also_in_channel=root != ts and subtype.endswith("_broadcast"),
+            # A deleted root does not lead to its thread.
+            also_in_channel=root != ts and (subtype.endswith("_broadcast") or (str(chat), root) in self.tombstones),
             edited_ms=item.get("edited") and milliseconds(item["edited"]["ts"]),
             pinned_ms=milliseconds(pins.get(ts) or ts) if ts in pins or item.get("pinned_to") else None,
             reactions=[(emoji(code), count) for code, count in codes],
