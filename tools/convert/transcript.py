@@ -26,7 +26,7 @@ def add_group(args: argparse.Namespace, history: History, source_id: str, wanted
     chosen = source_id != "0" and args.group  # Discord's guild 0 has the group DMs.
     group = history.name("group", source_id, chosen or wanted)
     if chosen and group != chosen:
-        raise BadInput(f"{history.where}: --group takes one group, and cannot rename it; edit names.json instead")
+        raise BadInput(f"{history.where}: --group names only one new group; convert without it, and edit names.json")
     history.line("group", group=group, creator=args.creator, title=title, join="closed")
     return group
 

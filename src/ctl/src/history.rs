@@ -10,6 +10,7 @@ mod files;
 mod format;
 mod messages;
 mod reader;
+mod references;
 mod stage;
 mod structure;
 #[cfg(test)]
@@ -30,6 +31,9 @@ use self::messages::Import;
 use self::stage::Stage;
 use crate::bulk::client::Client;
 use crate::bulk::progress::Progress;
+
+/// The dropped quotes, threads, files and pins whose lines are printed.
+const OMISSIONS_SHOWN_MAX: u64 = 100;
 
 /// The subcommands of `throng ctl history`.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -96,6 +100,10 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
     };
     let stage = Stage::new(&path, args.refused.as_deref())?;
     let lines = stage.load(&path)?;
+    references::check_privacy(&stage)?;
+    if args.dry_run {
+        references::predict(&stage, client).await?;
+    }
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let files = Files::new(dir.unwrap_or(Path::new(".")))?;
     let import = Import::new(&stage, &files, client, args.dry_run)?;
@@ -106,11 +114,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
     import.append_all().await?;
     let finished = args.finish && import.finish().await?;
     let dropped = |kind: &str| stage.number("SELECT count(*) FROM dropped WHERE kind = ?", [kind]);
-    if let pins @ 1.. = dropped("pinned_ms")? {
-        tell::note(format_args!(
-            "pins dropped, because a channel has at most {PINS_MAX}: {pins}"
-        ));
-    }
+    name_omissions(&stage)?;
     let refused = stage.refused.get();
     Ok(json!({
         "lines": lines,
@@ -124,6 +128,25 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         "dry_run": args.dry_run,
         "seconds": started.elapsed().as_secs_f64(),
     }))
+}
+
+fn name_omissions(stage: &Stage) -> Result<(), Failure> {
+    let sql = "SELECT line, kind FROM dropped GROUP BY line, kind ORDER BY line, kind LIMIT 1 OFFSET ?";
+    for index in 0..=OMISSIONS_SHOWN_MAX {
+        let Some((line, kind)) = stage.row::<(u64, String)>(sql, [index])? else {
+            break;
+        };
+        tell::note(match kind.as_str() {
+            _ if index == OMISSIONS_SHOWN_MAX => "further omissions are only counted".to_owned(),
+            "quote" => format!("line {line} loses its quote: the original is missing or later"),
+            "thread" => format!("line {line} loses its thread: the root is missing, later or targeted"),
+            "file" => {
+                format!("line {line} loses a file that is missing, empty, too large or outside the directory")
+            }
+            _ => format!("line {line} loses its pin: a channel has at most {PINS_MAX}"),
+        });
+    }
+    Ok(())
 }
 
 async fn create_structure(stage: &Stage, client: &Client<'_>) -> Result<(), Failure> {
@@ -166,6 +189,8 @@ fn describe(report: &Value) {
         ));
     }
     if !is_dry && report["finished"] == false {
-        tell::say("imported channels stay archived until a run with --finish in which no channel stops");
+        tell::say(
+            "channels that an import has archived reopen after a run with --finish in which no channel stops",
+        );
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use throng_admin::when;
-use throng_protocol::cluster::import::{BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage};
+use throng_protocol::cluster::import::{BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage, TIME_MS_MIN};
 use throng_protocol::ids::{FileId, Position, UserId};
 use throng_protocol::model::{self, Attachment, KeptQualities, Permissions, Qualities, ReactionName};
 use throng_protocol::profile::Field;
@@ -35,7 +35,12 @@ pub fn checked(mut line: Line) -> Result<Line, String> {
         }
         Line::Direct(direct) => sort_pair(&mut direct.users)?,
         Line::Message(message) => check_message(message)?,
-        Line::Member(_) | Line::UserGroup(_) | Line::Ban(_) | Line::Access(_) => {}
+        // It would count as expired.
+        Line::Ban(ban) => ensure(
+            ban.until_ms.is_none_or(|ms| ms >= TIME_MS_MIN),
+            "`until_ms` looks like seconds; give Unix milliseconds",
+        )?,
+        Line::Member(_) | Line::UserGroup(_) | Line::Access(_) => {}
     }
     Ok(line)
 }

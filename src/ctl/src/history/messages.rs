@@ -201,8 +201,11 @@ impl<'a> Import<'a> {
         }
         if (at_ms, line) < channel.log.last {
             let last = when::exact_moment(channel.log.last.0);
-            let reason =
+            let mut reason =
                 format!("the message is new, but does not follow the channel's last entry of {last}");
+            if at_ms == channel.log.last.0 {
+                reason += "; at an equal time, the file must have the last stored message before it";
+            }
             return self.stop(&channel, line, &reason);
         }
         let mut batch = batch::plan(self.stage, self.files, channel.id, &channel.log, is_forced)?;

@@ -38,6 +38,7 @@ const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
     CREATE TABLE structure (line INTEGER PRIMARY KEY, type, json);
     CREATE INDEX structure_by_type ON structure (type, line);
+    CREATE TABLE declared (grp, kind, name, PRIMARY KEY (grp, kind, name)) WITHOUT ROWID;
     CREATE TABLE excluded (grp, name, line, PRIMARY KEY (grp, name)) WITHOUT ROWID;
     CREATE TABLE channels (id INTEGER PRIMARY KEY, direct, grp, name, flags, log, waits INTEGER, at_ms,
         UNIQUE (direct, grp, name));

@@ -111,6 +111,18 @@ pub async fn apply(
     Ok(refused)
 }
 
+/// Refuses an existing group of another creator, whose members would get the history of another team.
+pub fn check_creator(line: &Value, group: &Value) -> Result<(), Failure> {
+    match group["creator"].as_str() {
+        Some(other) if other != PLACEHOLDER_CREATOR && line["creator"] != other => {
+            let what = format!("the group exists, and was created by {other}");
+            let next = "rename the group in the file or in the converter's names.json, or name that creator to import into it";
+            Err(Failure::new(what, text(&line["group"]), next))
+        }
+        _ => Ok(()),
+    }
+}
+
 pub fn channel_path(group: impl Display, channel: impl Display) -> String {
     format!("/v1/groups/{}/channels/{}", escape(group), escape(channel))
 }
@@ -227,18 +239,11 @@ impl Line<'_> {
             let body = json!({ "creator": creator, "members_max": line["members_max"] });
             self.put("", body).await?;
         }
-        match self.0.get::<Value>(&path).await?["creator"].as_str() {
-            Some(PLACEHOLDER_CREATOR) => {
-                let member = format!("/members/{}", escape(PLACEHOLDER_CREATOR));
-                self.send(Method::DELETE, &member, Value::Null).await?;
-            }
-            // Its members would get the history of another team.
-            Some(other) if other != creator => {
-                let what = format!("the group exists, and was created by {other}");
-                let next = "rename the group in the file, or name that creator there to import into it";
-                return Err(Failure::new(what, text(&line["group"]), next).into());
-            }
-            _ => {}
+        let group: Value = self.0.get(&path).await?;
+        check_creator(line, &group)?;
+        if group["creator"] == PLACEHOLDER_CREATOR {
+            let member = format!("/members/{}", escape(PLACEHOLDER_CREATOR));
+            self.send(Method::DELETE, &member, Value::Null).await?;
         }
         if line["join"] == "closed" {
             self.put("/policy", pick(line, &["join"])).await?;

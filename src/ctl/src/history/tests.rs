@@ -92,6 +92,37 @@ async fn bad_lines_are_refused_with_their_reasons() {
 }
 
 #[tokio::test]
+async fn a_dry_run_finds_wrong_structure_lines() {
+    let cases = [
+        (r#""group","creator":"ann""#, None),
+        (r#""ban","user":"eve","until_ms":1900000000"#, Some("seconds")),
+        (r#""member","user":"bob","roles":["typo"]"#, Some("no role")),
+        (r#""channel","channel":"a","roles":["r"]"#, Some("private")),
+        (r#""channel","channel":"b""#, Some("private")),
+        (r#""access","channel":"b","users":["ann"]"#, Some("no channel")),
+        (r#""channel","channel":"c","private":true"#, None),
+        (r#""access","channel":"c","users":["ann"]"#, None),
+        (r#""access","channel":"c","users":["cat"]"#, Some("no member")),
+        (
+            r#""message","channel":"b","id":1,"at_ms":1700000000000"#,
+            Some("line 5"),
+        ),
+    ];
+    let lines = cases.map(|(fields, _)| format!(r#"{{"group":"g","type":{fields}}}"#));
+    let (_, refused) = dry_run(lines.join("\n")).await.unwrap();
+    for (line, (_, due)) in (1..).zip(cases) {
+        let entry = refused
+            .lines()
+            .map(stage::value)
+            .find(|entry| entry["line"] == line);
+        let matches = entry
+            .as_ref()
+            .map(|entry| due.is_some_and(|due| entry["reason"].to_string().contains(due)));
+        assert_eq!(matches, due.map(|_| true), "{line}: {entry:?}");
+    }
+}
+
+#[tokio::test]
 async fn channels_wait_for_each_other_and_only_a_cycle_or_a_later_original_loses_a_quote() {
     let quoting = |channel: &str, id: u64, ms: u64, other: &str, quoted: u64| {
         message(
