@@ -87,8 +87,9 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         report.note("timestamps", stage.timestamps(&trace, orders.seed).await);
         let faults = stage.faults(&trace, &mut report).await;
         report.note("faults", faults);
-        report.note("erasure", stage.erasure(&trace).await);
+        // Before the erasure, which causes events for imported messages.
         report.note("side_effects", stage.side_effects(&trace, &relay).await);
+        report.note("erasure", stage.erasure(&trace).await);
     }
     let mut first = Stage::start(orders, &dir.join("small"), "--core-nodes=1")?;
     let round_trip = round_trip::check(&first, &stage, &mut report).await;
