@@ -1,5 +1,6 @@
-//! SIGHUP reloads the configuration and certificates while clients stay connected.
+//! SIGHUP reloads the configuration and certificates while clients stay connected. Changed certificate files need no signal.
 
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use std::time::Instant;
@@ -98,7 +99,10 @@ async fn sighup_reloads_certificates_and_settings_without_dropping_clients() {
     ann.create_group(&group("town")).await.expect("made");
     let new = DevCa::open(&temp.path().join("new")).expect("a CA");
     let new = new.server("edge", &[]).expect("issued");
-    let (cert, key) = (temp.path().join("edge.pem"), temp.path().join("edge.key"));
+    let (data, next) = (temp.path().join("..data"), temp.path().join("..next"));
+    std::fs::create_dir(temp.path().join("old")).expect("created");
+    symlink("old", &data).expect("linked");
+    let (cert, key) = (data.join("edge.pem"), data.join("edge.key"));
     std::fs::copy(&new.key, &key).expect("copied");
     std::fs::write(&cert, "half of a certificate").expect("written");
 
@@ -132,9 +136,11 @@ async fn sighup_reloads_certificates_and_settings_without_dropping_clients() {
     core.await_line("the certificate of the Server API: unchanged");
     assert!(connect_trusting(&dir, &dir.join("tls/ca.pem")).await.is_ok());
 
-    std::fs::copy(&new.cert, &cert).expect("copied");
-    hang_up(&system);
+    // A kubelet updates a mounted secret in this way, and sends no signal.
+    symlink("new", &next).expect("linked");
+    std::fs::rename(&next, &data).expect("swapped");
     edge.await_line("the certificate for clients: replaced");
+    hang_up(&system);
     core.await_line("no setting has changed");
     assert!(connect_trusting(&dir, &new.ca).await.is_ok());
     assert!(connect_trusting(&dir, &dir.join("tls/ca.pem")).await.is_err());

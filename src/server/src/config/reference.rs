@@ -53,7 +53,7 @@ whether the file is for core nodes or for edges. Run it before a restart or a re
 ## Reloading
 
 On SIGHUP (`kill -HUP`), a node reads its file and its certificates again, without closing any connection. The log lists the settings
-that were applied, those that need a restart, and the result for each certificate.
+that were applied, those that need a restart, and the result for each certificate. Changed certificate files are reloaded without a signal.
 
 | A change applies | Meaning |
 |---|---|

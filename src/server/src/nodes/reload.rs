@@ -1,5 +1,5 @@
-//! Hot reload: on SIGHUP a node reads its configuration and its certificates again. It also renews development certificates on a
-//! timer, before they expire.
+//! Hot reload: on SIGHUP a node reads its configuration and its certificates again. It also reloads certificates whose files
+//! change, and renews development certificates before they expire.
 //!
 //! The settings and each certificate are reloaded independently. A part that is invalid keeps its old value, and the log gives the
 //! reason and the fix.
@@ -7,6 +7,7 @@
 mod core_node;
 mod edge;
 mod expiry;
+mod watch;
 
 use std::convert::Infallible;
 use std::time::{Duration, UNIX_EPOCH};
@@ -16,15 +17,19 @@ use throng_output::failure::Failure;
 use throng_output::signals::Hangups;
 use throng_protocol::settings::Reload;
 use throng_transport::CertificatesInUse;
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, sleep};
 
 pub use self::core_node::RunningCore;
 pub use self::edge::RunningEdge;
 use self::expiry::ExpiryWarnings;
+use self::watch::Watch;
 use crate::config::{Difference, NodeFile, TlsFiles, differences};
 
 /// Interval of the check for development certificates that expire within two days.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// Interval of the check for changed certificate files.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Which certificates are reloaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +38,21 @@ pub enum Which {
     All,
     /// Only the certificates issued by a development CA, which the nodes have to renew themselves.
     Development,
+    /// Only the certificates in configured files, because a file has changed.
+    Changed,
+    /// The same after a failure, which is not logged again.
+    Retry,
+}
+
+impl Which {
+    /// Whether this includes a certificate that is in a configured file, or else from the development CA.
+    fn includes(self, is_configured: bool) -> bool {
+        match self {
+            Self::All => true,
+            Self::Development => !is_configured,
+            Self::Changed | Self::Retry => is_configured,
+        }
+    }
 }
 
 /// A running node.
@@ -43,14 +63,15 @@ pub trait Running {
     /// The certificates in use, and the files they are from.
     fn certificates(&self) -> (&CertificatesInUse, &TlsFiles);
 
-    /// Reloads certificates, for new connections.
-    async fn renew(&self, which: Which);
+    /// Reloads certificates, for new connections. Returns whether all of them were usable.
+    async fn renew(&self, which: Which) -> bool;
 }
 
-/// Reloads on every SIGHUP while the node runs.
+/// Reloads on every SIGHUP and every change of a certificate file while the node runs.
 pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
     let mut renewals = interval_at(Instant::now() + RENEWAL_INTERVAL, RENEWAL_INTERVAL);
     let (mut endings, mut force) = (ExpiryWarnings::default(), true);
+    let mut watch = Watch::default();
     loop {
         let (in_use, tls) = node.certificates();
         endings.look(in_use, tls, std::mem::take(&mut force));
@@ -61,7 +82,14 @@ pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
                 node.renew(Which::All).await;
                 force = true;
             }
-            _ = renewals.tick() => node.renew(Which::Development).await,
+            _ = renewals.tick() => {
+                node.renew(Which::Development).await;
+            }
+            () = sleep(WATCH_INTERVAL) => {
+                if let Some(which) = watch.due(node.certificates().1).await {
+                    watch.has_failed = !node.renew(which).await;
+                }
+            }
         }
     }
 }
@@ -120,29 +148,33 @@ fn with_retry(fix: &str) -> String {
     format!("{fix}{then} send SIGHUP again")
 }
 
-/// Logs the result of reloading the certificates that are recorded under `names`.
+/// Logs the result of reloading the certificates that are recorded under `names`, and returns whether it succeeded.
 fn report_renewed(
     what: &str,
     names: &[&str],
     in_use: &CertificatesInUse,
     which: Which,
     renewed: Result<bool, String>,
-) {
+) -> bool {
     let ends = in_use.ends();
     let first = names.iter().filter_map(|name| ends.get(name)).min();
     let first = first.and_then(|ends| ends.duration_since(UNIX_EPOCH).ok());
     let until = first.map_or(0, |ends| u64::try_from(ends.as_millis()).unwrap_or(u64::MAX));
     let until = when::moment(until);
-    match renewed {
+    match &renewed {
         Ok(true) => tracing::info!("{what}: replaced, valid until {until}"),
-        Ok(false) if which == Which::Development => {}
+        Ok(false) if which != Which::All => {}
         Ok(false) => tracing::info!("{what}: unchanged, valid until {until}"),
+        Err(_) if which == Which::Retry => {}
         Err(why) => {
-            tracing::warn!(
-                "{what}: the old one stays in use, valid until {until}: {why}; then send SIGHUP again"
-            );
+            let then = match which {
+                Which::Changed => "the node keeps trying",
+                _ => "then send SIGHUP again",
+            };
+            tracing::warn!("{what}: the old one stays in use, valid until {until}: {why}; {then}");
         }
     }
+    renewed.is_ok()
 }
 
 /// Formats a failure as one log line.

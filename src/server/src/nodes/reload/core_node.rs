@@ -42,18 +42,19 @@ impl Running for RunningCore<'_> {
         (self.node.certificates(), &self.now.tls)
     }
 
-    async fn renew(&self, which: Which) {
+    async fn renew(&self, which: Which) -> bool {
         let (tls, in_use) = (&self.now.tls, self.node.certificates());
-        if which == Which::All || tls.cert.is_none() {
+        let mut is_usable = true;
+        if which.includes(tls.cert.is_some()) {
             let what = "the cluster certificate and CA";
             let renewed = self.renew_cluster().await;
-            report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
+            is_usable &= report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
         }
         if let Some(port) = &self.server_api
-            && (which == Which::All || tls.client_cert.is_none())
+            && which.includes(tls.client_cert.is_some())
         {
             let what = "the certificate of the Server API";
-            report_renewed(
+            is_usable &= report_renewed(
                 what,
                 &[CERTIFICATE],
                 in_use,
@@ -61,6 +62,7 @@ impl Running for RunningCore<'_> {
                 self.renew_server_api(port).await,
             );
         }
+        is_usable
     }
 }
 

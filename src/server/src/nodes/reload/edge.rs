@@ -37,17 +37,19 @@ impl Running for RunningEdge<'_> {
         (self.edge.certificates(), &self.now.tls)
     }
 
-    async fn renew(&self, which: Which) {
+    async fn renew(&self, which: Which) -> bool {
         let (tls, in_use) = (&self.now.tls, self.edge.certificates());
-        if which == Which::All || tls.client_cert.is_none() {
+        let mut is_usable = true;
+        if which.includes(tls.client_cert.is_some()) {
             let what = "the certificate for clients";
-            report_renewed(what, &["clients"], in_use, which, self.renew_public().await);
+            is_usable &= report_renewed(what, &["clients"], in_use, which, self.renew_public().await);
         }
-        if which == Which::All || tls.cert.is_none() {
+        if which.includes(tls.cert.is_some()) {
             let what = "the cluster certificate and CA";
             let renewed = self.renew_cluster().await;
-            report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
+            is_usable &= report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
         }
+        is_usable
     }
 }
 
