@@ -193,7 +193,16 @@ groups:
           severity: warning
         annotations:
           summary: "a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Replace the files, and send the process a SIGHUP."
+          description: "Replace the files. The process reloads them by itself."
+      - alert: ThrongEdgeIdDuplicated
+        expr: |-
+          count by (job, edge) (throng_gateway_info) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} edges of {{ $labels.job }} run as {{ $labels.edge }}"
+          description: "Give each edge its own id and certificate. The instance label of throng_gateway_info names them."
       - alert: ThrongAcksSlow
         expr: |-
           histogram_quantile(0.99, sum by (le) (rate(throng_gateway_ack_seconds_bucket[5m]))) > 1

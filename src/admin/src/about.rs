@@ -15,6 +15,8 @@ const EXPIRY_WARNING_S: u64 = 14 * 24 * 3_600;
 pub struct About {
     /// Whether its metrics were fetched.
     pub heard: bool,
+    /// The name of an edge, such as `edge-1`, which has its id.
+    pub edge: Option<String>,
     /// The configured region.
     pub region: Option<String>,
     /// The release version.
@@ -57,6 +59,7 @@ impl About {
         };
         Self {
             heard: true,
+            edge: label("edge"),
             region: label("region").filter(|region| !region.is_empty()),
             version: label("version"),
             wire: label("wire").and_then(|wire| wire.parse().ok()),
@@ -80,9 +83,7 @@ impl Certificate {
             Some(left) => format!("expires in {}", when::span(Duration::from_secs(left))),
         };
         let what = &self.what;
-        Some(format!(
-            "its certificate `{what}` {when}: replace its files, then send SIGHUP to the process"
-        ))
+        Some(format!("its certificate `{what}` {when}: replace its files"))
     }
 }
 

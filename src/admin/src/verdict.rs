@@ -180,6 +180,7 @@ impl Seen {
                 .iter()
                 .filter_map(|edge| edge_problem(edge, leaderless)),
         );
+        problems.extend(self.duplicate_edges());
         problems.extend(self.certificate_problems(about::now_s()));
         let text = match (serves, problems.is_empty()) {
             (None, _) if leaders.is_empty() => "availability is unknown:".to_owned(),
@@ -249,6 +250,22 @@ impl Seen {
             names.join(", "),
             reasons.first()?
         ))
+    }
+
+    /// Edges that report the same id.
+    fn duplicate_edges(&self) -> Vec<String> {
+        let mut by_id: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for edge in &self.edges {
+            if let Some(id) = &edge.about.edge {
+                by_id.entry(id).or_default().push(&edge.address);
+            }
+        }
+        by_id.retain(|_, addresses| addresses.len() > 1);
+        let problem = |(id, addresses): (&str, Vec<&str>)| {
+            let addresses = addresses.join(" and ");
+            format!("the edges at {addresses} run as {id}: give each its own id and certificate")
+        };
+        by_id.into_iter().map(problem).collect()
     }
 
     /// Certificates that need manual renewal soon.
@@ -648,6 +665,16 @@ mod tests {
             problem.starts_with("edge-1: its certificate `clients` has expired: "),
             "{problem}"
         );
+    }
+
+    #[test]
+    fn two_edges_with_one_id_are_reported() {
+        let mut seen = seen([Some(1); 3], &[READY, READY]);
+        let about = |id: u64| About::read(&format!("throng_gateway_info{{edge=\"edge-{id}\"}} 1"));
+        (seen.edges[0].about, seen.edges[1].about) = (about(1), about(2));
+        assert_eq!(seen.verdict().problems, Vec::<String>::new());
+        seen.edges[1].about = about(1);
+        assert!(seen.verdict().problems[0].contains("run as edge-1: "));
     }
 
     #[test]
