@@ -6,6 +6,7 @@ mod api_key;
 mod app;
 mod backup;
 mod bulk;
+mod certs;
 mod edge;
 mod events;
 mod fetch;
@@ -108,6 +109,8 @@ pub enum CtlCommand {
     /// Follow an app's events, turn them on or off, or show the state of its webhooks
     #[command(subcommand)]
     Events(events::EventsCommand),
+    /// Create a cluster's CA, and issue or renew the certificates of its nodes and its operator
+    Certs(certs::CertsArgs),
     /// Write cluster.json for manually started nodes, and register an app
     Adopt(adopt::AdoptArgs),
 }
@@ -144,6 +147,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,
         CtlCommand::Members(command) => bulk::run(command).await,
         CtlCommand::History(command) => Box::pin(history::run(command)).await,
+        CtlCommand::Certs(args) => certs::run(&args),
         CtlCommand::Adopt(args) => adopt::run(args).await,
     }
 }

@@ -28,9 +28,14 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("rustls-pki-types", &["throng-transport"]),
     (
         "rcgen",
-        &["throng-transport", "throng-http", "throng-conformance"],
+        &[
+            "throng-transport",
+            "throng-ctl",
+            "throng-http",
+            "throng-conformance",
+        ],
     ),
-    ("x509-parser", &["throng-transport"]),
+    ("x509-parser", &["throng-transport", "throng-ctl"]),
     ("tokio-tungstenite", &["throng-transport", "throng-conformance"]),
     ("web-transport-proto", &["throng-transport", "throng-conformance"]),
     ("flatbuffers", &["throng-protocol"]),
