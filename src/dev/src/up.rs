@@ -565,6 +565,7 @@ fn plans(
     };
     let entry = |(n, process): (usize, &Process)| NodeEntry {
         id: n as u64 + 1,
+        count: None,
         addr: process.addr.into(),
         advertise: None,
         region: None,
@@ -575,6 +576,7 @@ fn plans(
     let edge = |(n, process): (usize, &Process)| EdgeEntry {
         region: None,
         id: n as u64 + 1,
+        count: None,
         listen: process.addr.into(),
         advertise: None,
         observe: Some(process.observe.into()),

@@ -9,6 +9,7 @@ mod error;
 mod example;
 mod file;
 mod overlay;
+mod patterns;
 mod push;
 #[cfg(test)]
 mod reference;

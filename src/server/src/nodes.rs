@@ -64,9 +64,10 @@ pub struct NodeArgs {
     /// The configuration file; `throng config` prints an example
     #[arg(long)]
     config: PathBuf,
-    /// The id of this node, which selects its entry in the file
+    /// The id of this node, which selects its entry in the file: a number, a name that ends in an ordinal (throng-core-0 is id
+    /// 1), or `hostname` for this machine's name
     #[arg(long)]
-    id: Option<u64>,
+    id: Option<String>,
     /// Override a setting of the file and the environment; repeatable
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -84,7 +85,7 @@ impl NodeArgs {
         }
         let mut overlay = Overlay::environment(&schema, std::env::vars_os())?;
         overlay.flags(&self.settings)?;
-        if let Some(id) = self.id {
+        if let Some(id) = &self.id {
             overlay.id(id);
         }
         text.parse(&overlay)
@@ -141,9 +142,9 @@ async fn run_core(
 ) -> Result<Option<PathBuf>, Failure> {
     let (file, sources, providers, store) = preflight::core(args, &Text::read(&args.config)?)?;
     let (webhook_policy, webhook_transport) = file.webhooks.load(&sources)?;
-    let ports = Ports::of_core(own(&file)?).await?;
-    ports.check()?;
-    let starting = Starting::serve(ports.observe, "throng_core_ready").await;
+    let Some((ports, starting)) = Ports::await_core(own(&file)?, signals.next()).await? else {
+        return Ok(None);
+    };
     // A node that has just stopped may hold its ports a moment longer.
     let take_over = stale.as_ref().map_or(args.take_over(), |_| PREDECESSOR);
     if let Some(data) = stale {
@@ -276,9 +277,9 @@ pub fn gateway(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>>
 async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let (file, sources) = preflight::gateway(&args, &Text::read(&args.config)?)?;
-    let ports = Ports::of_edge(own_edge(&file)?).await?;
-    ports.check()?;
-    let starting = Starting::serve(ports.observe, "throng_gateway_ready").await;
+    let Some((ports, starting)) = Ports::await_edge(own_edge(&file)?, signals.next()).await? else {
+        return Ok(Exit::Holds);
+    };
     new_ca::check_edge(&file).await?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, None);
     let config = gateway_config(&file, &ports).map_err(naming_path)?;

@@ -54,6 +54,20 @@ impl Sources {
         self.places.insert(key.to_owned(), source.to_owned());
     }
 
+    /// Records that the patterns of a list were expanded: entry `index` now comes from entry `origins[index]` of the file.
+    pub(super) fn expanded(&mut self, list: &str, origins: &[usize]) {
+        let (written, entries) = (self.places.clone(), format!("{list}["));
+        self.places.retain(|path, _| !path.starts_with(&entries));
+        for (index, origin) in origins.iter().enumerate() {
+            let entry = format!("{list}[{origin}]");
+            for (path, place) in &written {
+                if let Some(key) = path.strip_prefix(&entry) {
+                    self.places.insert(format!("{list}[{index}]{key}"), place.clone());
+                }
+            }
+        }
+    }
+
     /// Whether a variable or a flag has set a key.
     pub fn is_overridden(&self, key: &str) -> bool {
         let in_file = format!("{}, line ", self.file);

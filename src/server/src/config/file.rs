@@ -2,6 +2,7 @@
 //! certificates.
 //!
 //! The doc comments of the fields are operator documentation: the example files and docs/operate/settings.md are generated from them.
+//! `count` is unset in a parsed file, because [`patterns`](super::patterns) has expanded its entry.
 
 use std::path::PathBuf;
 
@@ -21,6 +22,9 @@ settings! {
     /// The file of `throng core`.
     pub struct CoreFile {
         /// The id of this node, which selects its entry in `nodes`. `--id` overrides it.
+        ///
+        /// It may also be a host name whose first label ends in an ordinal (`"throng-core-0"` is id 1), or on Linux `"hostname"` for
+        /// the name of this machine.
         id: u64 => Restart, example(1);
         /// The name of the cluster, as in its certificates. Nodes and edges of another cluster are refused.
         cluster: String => Restart, example(r#""throng""#);
@@ -31,7 +35,8 @@ settings! {
         /// `{{id}}` for a literal `{id}`.
         data: String => Restart, example(r#""throng-data-by-hand/core-{id}""#);
         /// Certificates. Name either all of `ca`, `cert` and `key` or none, and either both of `client_cert` and `client_key` or
-        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset.
+        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset. In these five
+        /// paths, `{id}` is replaced by the id of the process, and `{{id}}` by a literal `{id}`.
         tls: TlsFiles = TlsFiles::default(), each_key(Setting::may_be_empty);
         /// The settings that `throng-core` declares.
         #[serde(flatten)]
@@ -55,11 +60,15 @@ settings! {
     /// The file of `throng gateway`.
     pub struct GatewayFile {
         /// The id of this edge, which selects its entry in `edges`. `--id` overrides it.
+        ///
+        /// It may also be a host name whose first label ends in an ordinal (`"throng-edge-0"` is id 1), or on Linux `"hostname"` for
+        /// the name of this machine.
         id: u64 => Restart, example(1);
         /// The name of the cluster, as in its certificates. Core nodes of another cluster are refused.
         cluster: String => Restart, example(r#""throng""#);
         /// Certificates. Name either all of `ca`, `cert` and `key` or none, and either both of `client_cert` and `client_key` or
-        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset.
+        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset. In these five
+        /// paths, `{id}` is replaced by the id of the process, and `{{id}}` by a literal `{id}`.
         tls: TlsFiles = TlsFiles::default(), each_key(Setting::may_be_empty), each_key(certificate_of_edge);
         /// The settings that `throng-gateway` declares.
         #[serde(flatten)]
@@ -109,6 +118,9 @@ settings! {
     pub struct NodeEntry {
         /// The id of the node, as in its certificate. It never changes.
         id: u64 => Restart, example(1);
+        /// Makes the entry stand for this many nodes, up to 1000, with consecutive ids from `id` on. In its addresses, `{id}` is
+        /// the id of each and `{ordinal}` is that id minus 1.
+        count: Option<u64> = None => Restart, commented(1);
         /// The address at which the node listens for other nodes and for edges (UDP).
         ///
         /// A node listens at the address that its own machine resolves a name to. Many Debian systems resolve their own name to
@@ -131,6 +143,9 @@ settings! {
     pub struct EdgeEntry {
         /// The id of the edge, as in its certificate.
         id: u64 => Restart, example(1);
+        /// Makes the entry stand for this many edges, up to 1000, with consecutive ids from `id` on. In its addresses, `{id}` is
+        /// the id of each and `{ordinal}` is that id minus 1.
+        count: Option<u64> = None => Live, commented(1);
         /// The address at which the edge listens for clients (UDP).
         listen: HostPort => OtherNodes, example(r#""127.0.0.1:7443""#);
         /// The address for WebSocket clients (TCP), such as browsers without WebTransport and apps on networks that block UDP; off
@@ -185,7 +200,7 @@ fn certificate_of_edge(mut key: Setting) -> Setting {
 /// An edge reloads all of `nodes`, and uses only the ids and addresses.
 fn node_seen_by_edge(mut key: Setting) -> Setting {
     key.description.truncate(1);
-    if !["id", "addr", "advertise"].contains(&key.name) {
+    if !["id", "count", "addr", "advertise"].contains(&key.name) {
         key.description = vec!["Ignored by an edge.".to_owned()];
         key.is_commented = true;
     }

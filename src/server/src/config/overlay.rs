@@ -13,6 +13,7 @@ use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
 use super::error::{Sources, VARIABLE, expected, line_of, syntax_error, type_advice, without_jargon};
 use super::file::{CoreFile, GatewayFile};
+use super::patterns;
 use super::push::{ProvidersFile, PushSettings};
 use super::schema::{NodeFile, Schema, is_table};
 
@@ -49,9 +50,9 @@ impl Overlay {
     }
 
     /// Adds `--id`.
-    pub fn id(&mut self, id: u64) {
+    pub fn id(&mut self, id: &str) {
         self.values
-            .insert("id".to_owned(), (id.to_string(), "--id".to_owned()));
+            .insert("id".to_owned(), (id.to_owned(), "--id".to_owned()));
     }
 
     /// Adds one `--set` flag.
@@ -125,6 +126,7 @@ impl Text {
             set(&mut document, key, typed(setting, value, key, source)?);
             sources.overridden(key, source);
         }
+        patterns::expand(&mut document, &mut sources)?;
         let merged = document.to_string();
         // Errors inside a flattened struct lose their path, so that part is deserialized by itself first.
         deserialize::<T::Settings>(&merged, &sources)?;
@@ -227,7 +229,7 @@ fn has_stray_provider(schema: &Schema, declared: &[Setting], table: &dyn TableLi
 }
 
 /// The item if it is a table, or the tables in it if it is an array.
-fn tables_in(item: &Item) -> Vec<&dyn TableLike> {
+pub(super) fn tables_in(item: &Item) -> Vec<&dyn TableLike> {
     match item {
         Item::ArrayOfTables(tables) => tables.iter().map(|table| table as &dyn TableLike).collect(),
         Item::Value(Value::Array(values)) => {
@@ -300,6 +302,8 @@ fn typed(setting: &Setting, value: &str, key: &str, source: &str) -> Result<Valu
     }
     let trimmed = value.trim();
     let parsed = match setting.kind {
+        // The id may also be a host name.
+        Kind::Integer if key == "id" && trimmed.parse::<i64>().is_err() => Some(Value::from(trimmed)),
         Kind::Integer => trimmed.parse::<i64>().ok().map(Value::from),
         Kind::Float => trimmed.parse::<f64>().ok().map(Value::from),
         Kind::Boolean => trimmed.parse::<bool>().ok().map(Value::from),
@@ -316,7 +320,7 @@ fn typed(setting: &Setting, value: &str, key: &str, source: &str) -> Result<Valu
 }
 
 /// Sets a dotted key, and creates the tables above it.
-fn set(document: &mut DocumentMut, key: &str, value: Value) {
+pub(super) fn set(document: &mut DocumentMut, key: &str, value: Value) {
     let mut item = document.as_item_mut();
     for name in key.split('.') {
         // A value in the place of a table is rejected when the document is deserialized.
@@ -488,10 +492,10 @@ mod tests {
     #[test]
     fn a_flag_with_a_wrong_type_or_an_unknown_key_is_refused() {
         let mut overlay = Overlay::default();
-        overlay.flag("id", "two");
+        overlay.flag("shards.message", "two");
         assert_eq!(
             core(&example(), &overlay).expect_err("refused").what,
-            "the value of `id` is not an integer"
+            "the value of `shards.message` is not an integer"
         );
         let mut overlay = Overlay::default();
         overlay.flag("idd", "2");

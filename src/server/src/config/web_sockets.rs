@@ -13,7 +13,7 @@ use super::{EdgeEntry, GatewayFile, Overlay, Text};
 pub fn web_socket_urls(path: &Path) -> Result<Vec<String>, Failure> {
     let mut overlay = Overlay::default();
     // The file may leave the id to `--id`.
-    overlay.id(1);
+    overlay.id("1");
     let (file, _) = Text::read(path)?.parse::<GatewayFile>(&overlay)?;
     let is_balanced = !file.settings.proxy_protocol_from.is_empty();
     let urls = file.edges.iter().filter_map(|edge| {
@@ -83,6 +83,7 @@ mod tests {
             let words: Vec<&str> = case.split(' ').collect();
             let edge = EdgeEntry {
                 id: 1,
+                count: None,
                 listen: words[0].parse().expect("an address"),
                 advertise: words[1].parse().ok(),
                 web_socket: words[2].parse().ok(),

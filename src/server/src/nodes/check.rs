@@ -16,7 +16,7 @@ pub struct CheckArgs {
     file: PathBuf,
     /// Check the file for this node; mistakes that only stop other nodes become warnings
     #[arg(long)]
-    id: Option<u64>,
+    id: Option<String>,
     /// Override a setting of the file and the environment; repeatable
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,

@@ -1,12 +1,23 @@
 //! The listen addresses of one node, each with its protocol and its key, and the errors about them.
 
 use std::fmt;
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
+use std::time::Duration;
 
 use throng_admin::host_port::HostPort;
+use throng_core::Starting;
 use throng_output::failure::Failure;
+use tokio::time::{Instant, sleep};
 
+use super::UNRESOLVED;
 use crate::config::{EdgeEntry, NodeEntry};
+
+/// Retry interval while a name of this node does not resolve.
+const RESOLVE_PAUSE: Duration = Duration::from_millis(500);
+
+/// How often the log repeats that the node waits for a name.
+const RESOLVE_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Protocol {
@@ -39,6 +50,35 @@ pub struct Ports {
 }
 
 impl Ports {
+    /// The ports of a command that listens on none.
+    pub const NONE: Self = Self {
+        listen: UNRESOLVED,
+        observe: None,
+        server_api: None,
+        web_socket: None,
+        keys: OF_CORE,
+    };
+
+    /// Waits until the addresses of a core node resolve, and serves its health endpoints meanwhile. `None` if `stop` comes first.
+    pub async fn await_core(
+        node: &NodeEntry,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<(Self, Starting)>, Failure> {
+        let mut rest = node.clone();
+        let observe = (rest.observe.take(), OF_CORE[1]);
+        await_ports(observe, "throng_core_ready", || Self::of_core(&rest), stop).await
+    }
+
+    /// The same for an edge.
+    pub async fn await_edge(
+        edge: &EdgeEntry,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<(Self, Starting)>, Failure> {
+        let mut rest = edge.clone();
+        let observe = (rest.observe.take(), OF_EDGE[1]);
+        await_ports(observe, "throng_gateway_ready", || Self::of_edge(&rest), stop).await
+    }
+
     /// Resolves the addresses of a core node.
     pub async fn of_core(node: &NodeEntry) -> Result<Self, Failure> {
         let keys = OF_CORE;
@@ -144,9 +184,64 @@ const SERVER_API: &str = "nodes.server_api";
 /// The key of an edge's WebSocket address.
 const WEB_SOCKET: &str = "edges.web_socket";
 
+/// Resolves `observe` first, so that a liveness probe gets an answer while the node waits for the `rest`.
+async fn await_ports<F: Future<Output = Result<Ports, Failure>>>(
+    (observe, key): (Option<HostPort>, &str),
+    gauge: &str,
+    rest: impl Fn() -> F,
+    stop: impl Future<Output = ()>,
+) -> Result<Option<(Ports, Starting)>, Failure> {
+    let resolved = async {
+        let observe = retry(|| look_up_any(observe.as_ref(), key), drop).await;
+        let starting = Starting::serve(observe, gauge).await;
+        let rest = retry(rest, |reason| starting.waits_for(reason)).await;
+        (Ports { observe, ..rest }, starting)
+    };
+    tokio::select! {
+        (ports, starting) = resolved => ports.check().map(|()| Some((ports, starting))),
+        () = stop => Ok(None),
+    }
+}
+
+/// Repeats a lookup until it succeeds: an orchestrator publishes a name only after it has started the process.
+async fn retry<T, F: Future<Output = Result<T, Failure>>>(
+    attempt: impl Fn() -> F,
+    report: impl Fn(String),
+) -> T {
+    let mut log_at = Instant::now();
+    loop {
+        let Failure {
+            what, place, next, ..
+        } = match attempt().await {
+            Ok(found) => return found,
+            Err(failure) => failure,
+        };
+        let reason = format!("waiting for {place}: {what}");
+        if Instant::now() >= log_at {
+            tracing::warn!("{reason}; if this lasts, {next}");
+            log_at = Instant::now() + RESOLVE_LOG_INTERVAL;
+        }
+        report(reason);
+        sleep(RESOLVE_PAUSE).await;
+    }
+}
+
+/// Rejects a name that resolves to another machine, as it does for a while after a restart with a new address.
+fn local(address: &HostPort, found: SocketAddr) -> io::Result<SocketAddr> {
+    let is_foreign = |error: io::Error| error.kind() == ErrorKind::AddrNotAvailable;
+    if address.ip().is_none() && UdpSocket::bind((found.ip(), 0)).is_err_and(is_foreign) {
+        return Err(io::Error::other(format!(
+            "{} is not an address of this machine",
+            found.ip()
+        )));
+    }
+    Ok(found)
+}
+
 /// Resolves a listen address.
 async fn look_up(address: &HostPort, key: &str) -> Result<SocketAddr, Failure> {
-    let found = address.look_up().await.map_err(|error| {
+    let found = address.look_up().await.and_then(|found| local(address, found));
+    let found = found.map_err(|error| {
         let next = "correct the name, or write the IP address at which the node listens";
         Failure::new(
             format!("the host name cannot be resolved: {error}"),
@@ -274,6 +369,7 @@ mod tests {
         let edge = EdgeEntry {
             region: None,
             id: 1,
+            count: None,
             listen: "127.0.0.1:7443".parse().expect("valid"),
             advertise: None,
             observe: Some(addr.into()),
@@ -287,6 +383,7 @@ mod tests {
     async fn a_host_name_is_resolved_to_the_listen_address() {
         let entry = |addr: &str| NodeEntry {
             id: 1,
+            count: None,
             addr: addr.parse().expect("an address"),
             advertise: None,
             region: None,
@@ -299,6 +396,35 @@ mod tests {
         let unknown = format!("{}:7101", "a".repeat(64));
         let failure = Ports::of_core(&entry(&unknown)).await.expect_err("unknown");
         assert_eq!(failure.place, format!("{unknown} (nodes.addr)"));
+    }
+
+    #[tokio::test]
+    async fn a_node_waits_for_its_name_until_it_resolves_or_the_node_is_stopped() {
+        let mut node = crate::config::parsed_example::<crate::config::CoreFile>()
+            .nodes
+            .remove(0);
+        // The label is too long for DNS, so the lookup fails without a query.
+        node.addr = format!("{}:7101", "a".repeat(64)).parse().expect("an address");
+        node.observe = None;
+        let stopped = Ports::await_core(&node, std::future::ready(())).await;
+        assert!(matches!(stopped, Ok(None)));
+        let address = std::cell::RefCell::new(node.addr);
+        let attempt = || {
+            let address = address.borrow().clone();
+            async move { look_up(&address, OF_CORE[0]).await }
+        };
+        let publish = |reason: String| {
+            assert!(reason.starts_with("waiting for aaa"), "{reason}");
+            address.replace("localhost:7101".parse().expect("an address"));
+        };
+        assert!(retry(attempt, publish).await.ip().is_loopback());
+    }
+
+    #[test]
+    fn a_name_with_the_address_of_another_machine_is_not_resolved_yet() {
+        let found = "192.0.2.1:7101".parse().expect("valid");
+        let is_taken = |address: &str| local(&address.parse().expect("valid"), found).is_ok();
+        assert!(!is_taken("core-1.example:7101") && is_taken("192.0.2.1:7101"));
     }
 
     #[test]
@@ -319,7 +445,7 @@ mod tests {
 
     #[test]
     fn a_reserved_port_is_reported_with_the_capability() {
-        let denied = std::io::Error::from_raw_os_error(13).to_string();
+        let denied = io::Error::from_raw_os_error(13).to_string();
         let next = |port, why| unusable(Protocol::Tcp, ([127, 0, 0, 1], port).into(), WEB_SOCKET, why).next;
         assert_eq!(next(443, &denied), PRIVILEGED);
         assert_eq!([next(8443, &denied), next(443, "not local")], [NEXT; 2]);

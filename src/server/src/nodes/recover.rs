@@ -150,7 +150,8 @@ pub fn run(mut args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failur
 async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure> {
     let file = node.core_file()?;
     let me = own(&file)?.clone();
-    let ports = Ports::of_core(&me).await?;
+    // A recovery listens on no port, so it also runs where the name of the stopped node does not resolve.
+    let ports = Ports::NONE;
     let data = file.folder();
     if !args.dry_run {
         refuse_foreign(&data)?;
