@@ -106,6 +106,19 @@ enum Command {
     Files(Files),
     /// Import a trace as history, also while leaders and the tool are killed; check the export and the absence of side effects
     History(History),
+    /// Run the Helm chart's pods as processes; restart, rotate, scale and restore under a replay; needs Linux, root and helm
+    Chart(Deploy),
+    /// Run the Compose file's services as processes, and restart them; needs Linux, root and docker-compose
+    Compose(Deploy),
+}
+
+#[derive(Debug, Args)]
+struct Deploy {
+    /// A trace for `throng replay` [default: docs/sample-trace.jsonl]
+    #[arg(long, value_name = "FILE")]
+    trace: Option<PathBuf>,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -331,6 +344,8 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Fallback(args) => runtime.block_on(args.run()),
         Command::Files(args) => runtime.block_on(args.run()),
         Command::History(args) => runtime.block_on(args.run()),
+        Command::Chart(args) => args.run("chart.py"),
+        Command::Compose(args) => args.run("compose.py"),
     }
 }
 
@@ -498,6 +513,27 @@ impl History {
         };
         let report = history::run(&orders).await?;
         conclude(&report, self.common.json, report.violations.is_empty())
+    }
+}
+
+impl Deploy {
+    /// Runs a script of `tests/deploy`, which has the same exit codes as this program.
+    fn run(self, script: &str) -> Result<ExitCode> {
+        let scripts = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"));
+        let mut python = std::process::Command::new("python3");
+        python.arg("-B").arg(scripts.join(script));
+        python.arg("--binary").arg(self.common.binary()?.path());
+        python.arg("--seed").arg(self.common.seed.to_string());
+        for (flag, path) in [("--trace", self.trace), ("--dir", self.common.dir)] {
+            if let Some(path) = path {
+                python.arg(flag).arg(path);
+            }
+        }
+        python.args(self.common.json.then_some("--json"));
+        let status = python.status().context("starting python3")?;
+        let code = status.code().and_then(|code| u8::try_from(code).ok());
+        code.map(ExitCode::from)
+            .with_context(|| format!("{script} ended with {status}"))
     }
 }
 
