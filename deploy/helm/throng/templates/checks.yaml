@@ -1,0 +1,29 @@
+{{- /* The checks that values.schema.json cannot express. */}}
+{{- if or (gt (len .Release.Name) 40) (not (regexMatch "^[a-z][-a-z0-9]*$" .Release.Name)) }}
+{{- fail "the release name must begin with a letter, and have no dot and at most 40 characters" }}
+{{- end }}
+{{- if and (ne .Values.edge.expose "none") (not .Values.edge.host) }}
+{{- fail "edge.host is required if the edges are exposed, as in edge-{id}.chat.example.com" }}
+{{- end }}
+{{- if and .Values.edge.host (gt (int .Values.edge.replicas) 1) (not (regexMatch "[{](id|ordinal)[}]" .Values.edge.host)) }}
+{{- fail "edge.host needs {id} or {ordinal}: clients choose an edge, so each has its own address" }}
+{{- end }}
+{{- if and .Values.core.zones (lt (len .Values.core.zones) (int .Values.core.replicas)) }}
+{{- fail "core.zones needs an entry for each of core.replicas" }}
+{{- end }}
+{{- with .Values.tls.certManager }}
+{{- if and .enabled (not .issuerRef.name) }}
+{{- fail "tls.certManager.issuerRef.name is required" }}
+{{- end }}
+{{- if and .enabled (gt (max $.Values.core.replicas $.Values.edge.replicas) (int64 .maxReplicas)) }}
+{{- fail "raise tls.certManager.maxReplicas, and let the pods restart before you scale" }}
+{{- end }}
+{{- end }}
+{{- /* The restore sees only the first volume. It must not stop a running cluster, or supersede the data on the others. */}}
+{{- if .Values.restore.from }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^data-%s-core-[1-9][0-9]*$" $.Release.Name) .metadata.name }}
+{{- fail (printf "restore.from needs empty volumes, but the claim %s exists" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}

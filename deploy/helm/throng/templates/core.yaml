@@ -1,0 +1,72 @@
+{{- $zone := dict "name" "THRONG_CORE_ZONE" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.labels['topology.kubernetes.io/zone']")) }}
+{{- /* Kubernetes 1.35 copies that label from the machine. Before, the variable is empty, which counts as unset. */}}
+{{- $of := set (deepCopy .Values.core) "env" (prepend .Values.core.env $zone) }}
+{{- $core := dict "root" . "role" "core" "of" $of "tls" "core" "config" "core" "observe" 7201 }}
+{{- $_ := set $core "checksum" (list .Chart.Version .Values.cluster .Values.clusterDomain $of.config) }}
+{{- $api := dict "root" . "role" "api" -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "throng.metadata" (dict "root" . "role" "core" "name" .Release.Name) | nindent 2 }}
+  annotations: {{ toJson .Values.serviceAccount.annotations }}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "throng.metadata" $core | nindent 2 }}
+data:
+  core.toml: |
+    cluster = {{ .Values.cluster | quote }}
+    data = "/var/lib/throng/core"
+    {{- $of.config | nindent 4 }}
+    [tls]
+    ca = "/etc/throng/tls/ca.pem"
+    cert = "/etc/throng/tls/core-{id}.pem"
+    key = "/etc/throng/tls/core-{id}.key"
+    client_cert = "/etc/throng/tls/api.pem"
+    client_key = "/etc/throng/tls/api.key"
+    {{- range until (ternary 1 (int $of.replicas) (empty $of.zones)) }}
+
+    [[nodes]]
+    id = {{ add1 . }}
+    {{- if $of.zones }}
+    count = 1
+    region = {{ index $of.zones . | quote }}
+    {{- else }}
+    count = {{ $of.replicas }}
+    {{- end }}
+    addr = "0.0.0.0:7101"
+    advertise = "{{ include "throng.podHost" $core }}:7101"
+    observe = "0.0.0.0:7201"
+    server_api = "0.0.0.0:7401"
+    {{- end }}
+---
+{{ include "throng.peers" $core }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "throng.metadata" $api | nindent 2 }}
+spec:
+  selector: {{- include "throng.selector" $core | nindent 4 }}
+  ports:
+    - {name: https, port: 7401, targetPort: api}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "throng.metadata" $core | nindent 2 }}
+spec:
+  {{- include "throng.statefulSet" $core | nindent 2 }}
+      containers:
+        - command: [throng, core, --config, /etc/throng/config/core.toml, --id, hostname]
+          ports:
+            - {name: cluster, containerPort: 7101, protocol: UDP}
+            - {name: observe, containerPort: 7201}
+            - {name: api, containerPort: 7401}
+          lifecycle:
+            preStop: {exec: {command: [sleep, {{ $of.preStopSeconds | quote }}]}}
+          {{- include "throng.probes" . | nindent 10 }}
+          {{- include "throng.container" $core | nindent 10 }}
+            - {name: data, mountPath: /var/lib/throng}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {{- include "throng.claim" $of.storage | nindent 8 }}
