@@ -8,9 +8,6 @@
 {{- if and .Values.edge.host (gt (int .Values.edge.replicas) 1) (not (regexMatch "[{](id|ordinal)[}]" .Values.edge.host)) }}
 {{- fail "edge.host needs {id} or {ordinal}: clients choose an edge, so each has its own address" }}
 {{- end }}
-{{- if and .Values.core.zones (lt (len .Values.core.zones) (int .Values.core.replicas)) }}
-{{- fail "core.zones needs an entry for each of core.replicas" }}
-{{- end }}
 {{- with .Values.tls.certManager }}
 {{- if and .enabled (not .issuerRef.name) }}
 {{- fail "tls.certManager.issuerRef.name is required" }}

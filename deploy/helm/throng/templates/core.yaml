@@ -1,3 +1,6 @@
+{{- if and .Values.core.zones (lt (len .Values.core.zones) (int .Values.core.replicas)) }}
+{{- fail "core.zones needs an entry for each of core.replicas" }}
+{{- end }}
 {{- $zone := dict "name" "THRONG_CORE_ZONE" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.labels['topology.kubernetes.io/zone']")) }}
 {{- /* Kubernetes 1.35 copies that label from the machine. Before, the variable is empty, which counts as unset. */}}
 {{- $of := set (deepCopy .Values.core) "env" (prepend .Values.core.env $zone) }}
