@@ -1,0 +1,258 @@
+"""Checks the Helm chart with `helm lint`, with wrong values, and against a real API server on loopback.
+
+Needs helm, kubectl, kube-apiserver, etcd and openssl. No controller runs, so nothing is scheduled: chart.py runs the pods.
+"""
+
+import json
+import os
+import secrets
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+CHART = str(DEPLOY / "helm" / "throng")
+DEADLINE_SECONDS = 300
+
+Object = dict[str, Any]
+
+# Each setting, and what its refusal must name.
+WRONG = {
+    "core.replica=3": "replica",
+    "core.replicas=0": "core.replicas",
+    "core.storage.size=big": "core.storage.size",
+    "core.zones={a,b}": "core.zones",
+    "cluster=My_Chat": "cluster",
+    "edge.expose=ingress": "edge.expose",
+    "edge.expose=loadBalancer": "edge.host",
+    "edge.host=chat.example.com": "edge.host",
+    "edge.ports.quic=70000": "edge.ports.quic",
+    "backup.keep=0": "backup.keep",
+    "backup.s3=gs://bucket": "backup.s3",
+    "backup.schedule=daily": "backup.schedule",
+    "restore.from=../data": "restore.from",
+    "monitoring.rules=deploy/prometheus.yml": "monitoring.rules",
+    "tls.certManager.enabled=true": "tls.certManager.issuerRef",
+    "tls.certManager.enabled=true,tls.certManager.issuerRef.name=ca,edge.replicas=17": "tls.certManager.maxReplicas",
+}
+
+PLACED: Object = {
+    "envFrom": [{"secretRef": {"name": "store"}}],
+    "nodeSelector": {"pool": "chat"},
+    "tolerations": [{"key": "chat", "operator": "Exists"}],
+}
+ENV: Object = {"env": [{"name": "AWS_REGION", "value": "eu-west-1"}]}
+NODE: Object = PLACED | ENV
+NODE |= {
+    "zoneSpread": "DoNotSchedule",
+    "volumes": [{"name": "extra", "secret": {"secretName": "extra"}}],
+    "volumeMounts": [{"name": "extra", "mountPath": "/etc/extra"}],
+    "podAnnotations": {"team": "chat"},
+    "priorityClassName": "system-cluster-critical",
+}
+EDGE: Object = {
+    "config": "connections_max = 50000",
+    "expose": "loadBalancer",
+    "host": "edge-{id}.chat.example.com",
+    "service": {"annotations": {"host": "edge-{id}.chat.example.com"}, "loadBalancerClass": "example.com/balancer"},
+}
+EVERYTHING: Object = {
+    "image": {"tag": "1", "pullSecrets": [{"name": "registry"}]},
+    "tls": {"publicSecret": "public", "certManager": {"enabled": True, "issuerRef": {"name": "ca"}}},
+    "core": NODE | {"config": "[search]\npaused = true", "zones": list("abcab"), "storage": {"className": "fast"}},
+    "edge": NODE | EDGE,
+    "toolbox": PLACED,
+    "backup": PLACED | ENV | {"enabled": True, "s3": "s3://bucket/chat"},
+    "monitoring": {
+        "podMonitors": True,
+        "rules": (DEPLOY / "prometheus.yml").read_text(),
+        "dashboard": (DEPLOY / "grafana.json").read_text(),
+        "labels": {"release": "prometheus"},
+    },
+    "serviceAccount": {"annotations": {"role": "chat"}},
+}
+
+
+def require(condition: object, problem: str) -> None:
+    if not condition:
+        sys.exit(f"manifests: {problem}")
+
+
+def attempt(*argv: str, stdin: object = None) -> subprocess.CompletedProcess[str]:
+    text = json.dumps(stdin)
+    return subprocess.run(argv, input=text, capture_output=True, text=True, timeout=DEADLINE_SECONDS, check=False)
+
+
+def run(*argv: str, stdin: object = None) -> str:
+    done = attempt(*argv, stdin=stdin)
+    require(done.returncode == 0, f"{' '.join(argv)} failed:\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def require_refusal(done: subprocess.CompletedProcess[str], name: str) -> None:
+    # The schema's errors write paths with slashes.
+    is_named = name in done.stderr.replace("/", ".")
+    require(done.returncode != 0 and is_named, f"{' '.join(done.args)} must fail and name {name}:\n{done.stderr}")
+
+
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+@contextmanager
+def background(log: Path, *argv: str) -> Iterator[subprocess.Popen[bytes]]:
+    with log.open("wb") as output, subprocess.Popen(argv, stdout=output, stderr=output) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextmanager
+def api_server(scratch: Path) -> Iterator[None]:
+    """Runs etcd and kube-apiserver, and points the file in KUBECONFIG at them."""
+    client, peer, port = free_ports(3)
+    store, peers, token = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}", secrets.token_hex()
+    (scratch / "tokens").write_text(f"{token},admin,admin,system:masters\n")
+    run("openssl", "genrsa", "-out", f"{scratch}/accounts.key", "2048")
+    cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": f"{scratch}/apiserver.crt"}
+    config = {
+        "clusters": [{"name": "local", "cluster": cluster}],
+        "users": [{"name": "admin", "user": {"token": token}}],
+        "contexts": [{"name": "local", "context": {"cluster": "local", "user": "admin", "namespace": "chat"}}],
+        "current-context": "local",
+    }
+    (scratch / "kubeconfig").write_text(json.dumps(config))
+    etcd = f"""etcd --data-dir={scratch}/etcd --unsafe-no-fsync --listen-client-urls={store}
+        --advertise-client-urls={store} --listen-peer-urls={peers} --initial-advertise-peer-urls={peers}
+        --initial-cluster=default={peers}"""
+    # Without controllers, nothing would remove the finalizer that protects a claim.
+    server = f"""kube-apiserver --etcd-servers={store} --bind-address=127.0.0.1 --advertise-address=127.0.0.1
+        --secure-port={port} --endpoint-reconciler-type=none --cert-dir={scratch} --token-auth-file={scratch}/tokens
+        --service-account-key-file={scratch}/accounts.key --service-account-signing-key-file={scratch}/accounts.key
+        --service-account-issuer=https://127.0.0.1 --service-cluster-ip-range=10.96.0.0/24
+        --disable-admission-plugins=StorageObjectInUseProtection"""
+    log = scratch / "server.log"
+    with background(scratch / "etcd.log", *etcd.split()), background(log, *server.split()) as process:
+        deadline = time.monotonic() + DEADLINE_SECONDS
+        while attempt("kubectl", "get", "--raw=/readyz").returncode != 0:
+            is_starting = process.poll() is None and time.monotonic() < deadline
+            require(is_starting, f"the API server did not start:\n{log.read_text()[-4000:]}")
+            time.sleep(0.5)
+        yield
+
+
+def listing(items: list[Object]) -> Object:
+    return {"apiVersion": "v1", "kind": "List", "items": items}
+
+
+def definition(group: str, kind: str) -> Object:
+    """A custom resource that takes any content."""
+    plural = f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "scope": "Namespaced",
+            "names": {"kind": kind, "plural": plural},
+            "versions": versions,
+        },
+    }
+
+
+def prepare() -> None:
+    run("kubectl", "create", "namespace", "chat")
+    run("kubectl", "label", "namespace", "chat", "pod-security.kubernetes.io/enforce=restricted")
+    run("kubectl", "create", "serviceaccount", "default")
+    definitions = [definition("monitoring.coreos.com", kind) for kind in ("PodMonitor", "PrometheusRule")]
+    run("kubectl", "create", "-f-", stdin=listing([*definitions, definition("cert-manager.io", "Certificate")]))
+    run("kubectl", "wait", "--for=condition=Established", "crd", "--all", f"--timeout={DEADLINE_SECONDS}s")
+
+
+def workloads(release: str) -> dict[str, Object]:
+    selector = f"--selector=app.kubernetes.io/instance={release}"
+    found = json.loads(run("kubectl", "get", "statefulsets,cronjobs,jobs", selector, "--output=json"))["items"]
+    return {item["metadata"]["labels"]["app.kubernetes.io/component"]: item["spec"] for item in found}
+
+
+def admit(specs: dict[str, Object]) -> subprocess.CompletedProcess[str]:
+    """Submits a pod of each workload, as its controller would: Pod Security is enforced only on pods."""
+    pods = []
+    for name, spec in specs.items():
+        pod = spec.get("jobTemplate", {"spec": spec})["spec"]["template"]["spec"]
+        claims = [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", [])]
+        volumes = pod["volumes"] + [{"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims]
+        pods.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": pod | {"volumes": volumes}})
+    return attempt("kubectl", "create", "--dry-run=server", "-f-", stdin=listing(pods))
+
+
+def upgrade(release: str, values: Object, settings: str) -> subprocess.CompletedProcess[str]:
+    return attempt("helm", "upgrade", "--install", release, CHART, "--values=-", f"--set={settings}", stdin=values)
+
+
+def deploy(release: str, values: Object, settings: str) -> dict[str, Object]:
+    done = upgrade(release, values, settings)
+    require(done.returncode == 0, f"{release} with {settings} is refused:\n{done.stderr}")
+    specs = workloads(release)
+    done = admit(specs)
+    require(done.returncode == 0, f"a pod of {release} with {settings} is refused:\n{done.stderr}")
+    return specs
+
+
+def check_life_cycle(release: str, values: Object, backup: str) -> None:
+    installed = deploy(release, values, "core.replicas=3")
+    scaled = deploy(release, values, "core.replicas=5,edge.replicas=3")
+    upgraded = deploy(release, values, "image.tag=next,backup.enabled=true")
+    for role in ("core", "edge"):
+        require(scaled[role]["replicas"] > installed[role]["replicas"], f"{role} is not scaled")
+        require(scaled[role]["template"] == installed[role]["template"], f"scaling restarts the {role} pods")
+        require(upgraded[role]["template"] != installed[role]["template"], f"an upgrade leaves the {role} pods")
+
+    restore = f"backup.enabled=true,restore.from={backup},restore.newCluster=true"
+    old = f"data-{release}-core-1"
+    claim = upgraded["core"]["volumeClaimTemplates"][0] | {"metadata": {"name": old}}
+    run("kubectl", "create", "-f-", stdin=claim)
+    require_refusal(upgrade(release, values, restore), old)
+    run("kubectl", "delete", "persistentvolumeclaim", old)
+    restoring = deploy(release, values, restore)
+    require("restore" in restoring and restoring["backup"]["suspend"], "the restore does not replace the backups")
+    require(restoring["core"]["replicas"] == restoring["edge"]["replicas"] == 0, "nodes run during a restore")
+    require("restore" not in deploy(release, values, "restore.from="), "the restore outlives its value")
+    run("kubectl", "get", "persistentvolumeclaim", f"data-{release}-core-0")
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as scratch:
+        # Neither the user's cluster nor their Helm settings may be reached.
+        for name in [name for name in os.environ if name.startswith(("HELM_", "KUBE", "XDG_", "ETCD_"))]:
+            del os.environ[name]
+        os.environ.update(HOME=scratch, KUBECONFIG=f"{scratch}/kubeconfig")
+        Path(scratch, "kubeconfig").touch(mode=0o600)
+        for values in ({}, EVERYTHING):
+            run("helm", "lint", "--strict", CHART, "--values=-", stdin=values)
+        for setting, name in WRONG.items():
+            require_refusal(attempt("helm", "template", "throng", CHART, f"--set={setting}"), name)
+        with api_server(Path(scratch)):
+            prepare()
+            check_life_cycle("plain", {}, "latest")
+            check_life_cycle("everything", EVERYTHING, "s3://bucket/chat/monday")
+            # Host ports are valid, but outside the level: this also shows that it is enforced.
+            done = upgrade("plain", {"edge": EDGE}, "edge.expose=hostPort")
+            require(done.returncode == 0, f"host ports are refused:\n{done.stderr}")
+            require_refusal(admit(workloads("plain")), "violates PodSecurity")
+    print("manifests: the chart is accepted, and wrong values are refused")
+
+
+if __name__ == "__main__":
+    main()
