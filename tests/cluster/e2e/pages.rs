@@ -161,6 +161,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "tests/cluster/e2e/pages/install.rs, on loopback addresses",
     ),
     (
+        "docs/operate/kubernetes.md",
+        "kubectl",
+        "tests/deploy/chart.py, which takes these steps with the rendered pods as processes",
+    ),
+    (
         "docs/push.md",
         "python3 docs/push-relay.py",
         "`example_relay` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
