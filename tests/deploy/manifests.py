@@ -1,6 +1,6 @@
 """Checks the Helm chart with `helm lint`, with wrong values, and against a real API server on loopback.
 
-Needs helm, kubectl, kube-apiserver, etcd and openssl. No controller runs, so nothing is scheduled: chart.py runs the pods.
+Needs helm, kubectl, kube-apiserver, etcd and openssl. Nothing is scheduled here: chart.py runs the pods.
 """
 
 import json
