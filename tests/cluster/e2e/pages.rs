@@ -166,6 +166,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "tests/deploy/chart.py, which takes these steps with the rendered pods as processes",
     ),
     (
+        "docs/operate/compose.md",
+        "docker compose up",
+        "nowhere: it needs a container engine; tests/deploy/compose.py runs the services as processes",
+    ),
+    (
         "docs/push.md",
         "python3 docs/push-relay.py",
         "`example_relay` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
