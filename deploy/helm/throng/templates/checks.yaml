@@ -23,4 +23,11 @@
 {{- fail (printf "restore.from needs empty volumes, but the claim %s exists" .metadata.name) }}
 {{- end }}
 {{- end }}
+{{- else if .Release.IsUpgrade }}
+{{- /* Nodes on empty volumes would start a new cluster, whose backups would displace the good ones. */}}
+{{- range (lookup "batch/v1" "Job" .Release.Namespace "").items }}
+{{- if and (regexMatch (printf "^%s-restore-[0-9]+$" $.Release.Name) .metadata.name) (not (dig "status" "succeeded" 0 .)) }}
+{{- fail (printf "keep restore.from until the Job %s has succeeded, or delete that Job to give up the restore" .metadata.name) }}
+{{- end }}
+{{- end }}
 {{- end }}
