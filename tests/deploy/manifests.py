@@ -228,6 +228,9 @@ def check_life_cycle(release: str, values: Object, backup: str) -> None:
     restoring = deploy(release, values, restore)
     require("restore" in restoring and restoring["backup"]["suspend"], "the restore does not replace the backups")
     require(restoring["core"]["replicas"] == restoring["edge"]["replicas"] == 0, "nodes run during a restore")
+    job = run("kubectl", "get", "jobs", f"--selector=app.kubernetes.io/instance={release}", "--output=name").strip()
+    require_refusal(upgrade(release, values, "restore.from="), job.removeprefix("job.batch/"))
+    run("kubectl", "patch", job, "--subresource=status", "--type=merge", '--patch={"status": {"succeeded": 1}}')
     require("restore" not in deploy(release, values, "restore.from="), "the restore outlives its value")
     run("kubectl", "get", "persistentvolumeclaim", f"data-{release}-core-0")
 
