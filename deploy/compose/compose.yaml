@@ -48,7 +48,8 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
-        throng ctl certs . --cores 3 --edges 1 --host "$$HOST" --host core-1 --host core-2 --host core-3 $${RENEW:+--renew}
+        throng ctl certs . --cores 3 --edges 1 --host "$$HOST" --host edge $${RENEW:+--renew} \
+          --api-host "$$HOST" --api-host core-1 --api-host core-2 --api-host core-3
         if [ ! -s store/key ]; then
           od -An -N32 -tx1 /dev/urandom | tr -d ' \n' > store/key.new
           chmod a+rX store store/key.new  # The store runs as another user.

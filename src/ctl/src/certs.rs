@@ -40,13 +40,16 @@ pub struct CertsArgs {
     /// Cluster name, as in the nodes' configuration
     #[arg(long, default_value = "throng", value_parser = cluster_name)]
     name: String,
-    /// Add a name, wildcard or IP address to the certificates for clients and the Server API; repeatable
+    /// Add a name, wildcard or IP address to the edges' certificate for clients; repeatable
     #[arg(long = "host", value_name = "HOST", value_parser = host)]
     hosts: Vec<String>,
+    /// The same for the core nodes' certificate for the Server API
+    #[arg(long = "api-host", value_name = "HOST", value_parser = host)]
+    api_hosts: Vec<String>,
     /// Validity of the issued certificates
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=i64::from(CA_DAYS)))]
     days: u16,
-    /// Also replace the existing certificates and their keys, but not the CA
+    /// Also replace all existing certificates and their keys, but not the CA
     #[arg(long)]
     renew: bool,
 }
@@ -62,7 +65,8 @@ fn host(text: &str) -> Result<String, &'static str> {
     let name = text.to_ascii_lowercase();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let is_label = |label: &str| !label.is_empty() && label.bytes().all(is_allowed);
-    if !name.strip_prefix("*.").unwrap_or(&name).split('.').all(is_label) {
+    let is_mistyped_ip = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if is_mistyped_ip || !name.strip_prefix("*.").unwrap_or(&name).split('.').all(is_label) {
         return Err("expected a DNS name, `*.NAME` or an IP address, without a port");
     }
     // With such a name, the holder of a server certificate could pose as a node.
@@ -74,6 +78,14 @@ fn host(text: &str) -> Result<String, &'static str> {
 
 pub fn run(args: &CertsArgs) -> Result<Exit, Failure> {
     let dir = &args.dir;
+    // A CA key in the directory of a role would be handed to its nodes.
+    if dir.join("ca.pem").exists() {
+        let (what, next) = (
+            "the directory holds certificates itself",
+            "pass the one that has ca/, or a new one",
+        );
+        return Err(Failure::usage(what, dir.display().to_string(), next));
+    }
     for folder in FOLDERS.map(|folder| dir.join(folder)) {
         fs::create_dir_all(&folder)
             .map_err(|error| Failure::io("creating the directory", &folder, &error))?;
@@ -83,16 +95,22 @@ pub fn run(args: &CertsArgs) -> Result<Exit, Failure> {
     let _lock = lock.map_err(|error| Failure::io("locking", dir, &error))?;
     own_folder::ignore_itself(dir, &FOLDERS);
     let ca = open_ca(args)?;
-    let cores = (1..=args.cores).map(|id| ("core", PeerId::Core(NodeId(id.into()))));
-    let edges = (1..=args.edges).map(|id| ("edge", PeerId::Edge(EdgeId(id.into()))));
+    // A renewal with an outdated count must not leave the other nodes' certificates to expire.
+    let ids = |role: &'static str, count: u16| {
+        let is_renewed = move |id: &u16| args.renew && dir.join(format!("{role}/{role}-{id}.pem")).exists();
+        (1..=u16::MAX).filter(move |id| *id <= count || is_renewed(id))
+    };
+    let cores = ids("core", args.cores).map(|id| ("core", PeerId::Core(NodeId(id.into()))));
+    let edges = ids("edge", args.edges).map(|id| ("edge", PeerId::Edge(EdgeId(id.into()))));
     let mut issued = 0;
     for (folder, peer) in cores.chain(edges).chain([("admin", PeerId::Admin)]) {
         let name = node_name(peer, &args.name);
         let stem = name.split('.').next().unwrap_or_default();
         issued += usize::from(issue(args, &ca, folder, stem, BTreeSet::from([name.clone()]))?);
     }
-    for (folder, stem) in [("core", "api"), ("edge", "public")] {
-        let names = args.hosts.iter().cloned().chain(LOOPBACK.map(str::to_owned));
+    // With the Server API's names, an edge could collect API keys.
+    for (folder, stem, hosts) in [("core", "api", &args.api_hosts), ("edge", "public", &args.hosts)] {
+        let names = hosts.iter().cloned().chain(LOOPBACK.map(str::to_owned));
         issued += usize::from(issue(args, &ca, folder, stem, names.collect())?);
     }
     tell::say(format_args!("certificates issued in {}: {issued}", dir.display()));
@@ -169,7 +187,9 @@ fn issue(
         false => vec![ServerAuth, ClientAuth],
     };
     params.use_authority_key_identifier_extension = true;
-    write_pair(&path, |key| params.signed_by(key, ca)).map(|()| true)
+    write_pair(&path, |key| params.signed_by(key, ca))?;
+    tell::note(format_args!("issued {folder}/{stem}.pem"));
+    Ok(true)
 }
 
 fn parameters(
@@ -291,9 +311,9 @@ mod tests {
         let pems = || ["ca/ca.pem", "core/core-1.pem"].map(|file| fs::read(dir.join(file)).unwrap());
         certs(dir, "--cores=1 --host=*.chat.example").unwrap();
         let first = pems();
-        certs(dir, "--cores=2 --host=192.0.2.1").unwrap();
+        certs(dir, "--cores=2 --host=192.0.2.1 --api-host=api.example").unwrap();
         assert_eq!(pems(), first);
-        certs(dir, "--cores=2 --renew").unwrap();
+        certs(dir, "--cores=0 --renew").unwrap();
         assert!(pems()[0] == first[0] && pems()[1] != first[1]);
         let names = Vec::from_iter(Pair::read(&dir.join("edge/public.pem")).unwrap().names);
         assert_eq!(
@@ -314,9 +334,11 @@ mod tests {
             |flags: &str, why: &str| assert!(certs(temp.path(), flags).unwrap_err().contains(why), "{flags}");
         refused("--cores=1 --host=chat.example:443", "without a port");
         refused("--cores=1 --host=core-1.throng.throng.internal", "reserved");
+        refused("--cores=1 --host=10.0.0.256", "an IP address");
         refused("--cores=1 --renew", "is missing");
         certs(temp.path(), "--cores=1").unwrap();
         refused("--cores=1 --name=other", "not that of cluster `other`");
+        assert!(certs(&temp.path().join("core"), "--cores=1").is_err());
         fs::remove_dir_all(temp.path().join("ca")).unwrap();
         refused("--cores=1", "is missing");
     }
