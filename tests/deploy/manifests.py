@@ -25,6 +25,9 @@ Object = dict[str, Any]
 # Each setting, and what its refusal must name.
 WRONG = {
     "core.replica=3": "replica",
+    "core.config=[tls]": "core.config",
+    "backup.s3=s3://b/p,restore.from=latest": "restore.from",
+    "monitoring.dashboard=grafana.json": "monitoring.dashboard",
     "core.replicas=0": "core.replicas",
     "core.storage.size=big": "core.storage.size",
     "core.zones={a,b}": "core.zones",

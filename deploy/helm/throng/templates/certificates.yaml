@@ -21,7 +21,15 @@ kind: Certificate
 metadata: {{- include "throng.metadata" (dict "root" $ "role" "tls" "name" (printf "%s-%s" $.Release.Name $name)) | nindent 2 }}
 spec:
   secretName: {{ $.Release.Name }}-{{ $name }}-cert
+  {{- $ips := list }}
+  {{- range $hosts }}
+  {{- $ips = ternary (append $ips .) $ips (regexMatch "^[0-9.]+$" .) }}
+  {{- end }}
+  {{- range $ips }}
+  {{- $hosts = without $hosts . }}
+  {{- end }}
   dnsNames: {{ toJson $hosts }}
+  ipAddresses: {{ toJson $ips }}
   duration: {{ $manager.duration }}
   usages: [digital signature, server auth{{ if not (has $name (list "api" "public")) }}, client auth{{ end }}]
   privateKey: {algorithm: ECDSA, size: 256, encoding: PKCS8, rotationPolicy: Always}
