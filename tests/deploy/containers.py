@@ -1,6 +1,7 @@
 """Containers without a container engine: processes in namespaces, on a bridge, with a shared hosts file instead of DNS.
 
-`main` first moves the check into new network, mount and PID namespaces, so it changes nothing on the machine and leaves nothing running.
+`main` first moves the check into new network, mount and PID namespaces, so it changes nothing on the machine and
+leaves nothing running.
 """
 
 import argparse
@@ -134,12 +135,12 @@ class Container:
         for mount in shared + sorted(spec.mounts, key=lambda mount: mount.target):
             target = f"{root}{mount.target}"
             if mount.source and not mount.source.is_dir():
-                steps.append(["test", "-e", target, "||", "install", "-D", "/dev/null", target])
+                steps.append(["sh", "-c", '[ -e "$0" ] || install -D /dev/null "$0"', target])
             source = ["--bind", str(mount.source)] if mount.source else ["-t", "tmpfs", "tmpfs"]
             steps.append(["mount", "-n", "--mkdir", "-o", "ro" if mount.read_only else "rw", *source, target])
         steps += [["mkdir", "-p", f"{root}{spec.workdir}"], ["mount", "-n", "-t", "proc", "proc", f"{root}/proc"]]
         steps += [["mount", "-n", "-o", "remount,bind,ro", str(root)]] * spec.read_only
-        script = "\n".join(shlex.join(step).replace(" '||' ", " || ") for step in steps)
+        script = "\n".join(map(shlex.join, steps))
         # /proc is still the outer one, so this is the id by which the check knows the process.
         script += f'\nread -r id _ </proc/self/stat; echo "$id" >{shlex.quote(str(pid))}; exec "$@"'
         env = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOSTNAME": network.hostname, **spec.env}
@@ -229,7 +230,7 @@ class Host:
         return Network(hostname, next(self.numbers))
 
     def publish(self, owner: str, address: str, names: Sequence[str]) -> None:
-        """Replaces the names of `owner`, in place and at a constant size, because the file is mounted and being read."""
+        """Replaces the names of `owner`, in place and at a constant size, because the file is mounted and in use."""
         with self.lock, self.hosts.open("r+b", buffering=0) as file:
             self.names[owner] = f"{address} {' '.join(names)}\n" if names else ""
             file.write("".join(self.names.values()).ljust(HOSTS_BYTES, "\n").encode())
@@ -265,9 +266,10 @@ def main(check: Callable[[Host, Report], None], tools: Sequence[str] = ()) -> No
         host = Host(args.binary.resolve(), args.trace.resolve(), directory, args.seed)
         try:
             check(host, report)
-            shutil.rmtree(directory, ignore_errors=True)
         except Miss as miss:
             report["violations"].append(str(miss))
+        if not report["violations"]:
+            shutil.rmtree(directory, ignore_errors=True)
     except Exception as error:
         print(f"error: {error}" if isinstance(error, CannotRun) else traceback.format_exc(), file=sys.stderr)
         os._exit(3)

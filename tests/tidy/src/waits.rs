@@ -216,6 +216,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests/push/harness/cluster.py",
         "polls the push status and the mocks' counts before a deadline, as an operator does",
     ),
+    (
+        "tests/deploy/containers.py",
+        "polls probes, logs and processes before a deadline, as a kubelet does",
+    ),
+    (
+        "tests/deploy/manifests.py",
+        "polls the API server's readiness before a deadline",
+    ),
 ];
 
 /// Directories that contain only test code.
