@@ -10,6 +10,7 @@ use crate::stage::{Observer, Stage, built, first_program, program, stdout_of};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python");
 const CONVERTERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/convert");
+const DEPLOY_TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/deploy");
 
 /// A directory with the package as a wheel installs it.
 static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -80,6 +81,7 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
     let sources = [
         PROJECT,
         CONVERTERS,
+        DEPLOY_TESTS,
         &relay,
         &push_tests,
         &events[0],
@@ -100,6 +102,8 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
             .env("MYPYPATH", &push_tests),
     );
     stdout_of(tool("mypy").args(["--strict", CONVERTERS]));
+    let settings = format!("--config-file={DEPLOY_TESTS}/pyproject.toml");
+    stdout_of(tool("mypy").args([&settings, DEPLOY_TESTS]));
     let settings = format!("--config-file={PROJECT}/pyproject.toml");
     let programs = [
         "examples/bot/bot.py",
