@@ -202,7 +202,9 @@ def refuse_edge_credentials(release: Release) -> None:
     cluster.delete([name])
     shutil.rmtree(cluster.claims / f"data-{name}")
     cluster.provision(f"data-{name}")
-    shutil.copytree(release.certs / "edge", files)
+    shutil.copytree(cluster.pods[f"{EDGE}-0"].home / "tls/..data", files)
+    keys = sorted(file.name for file in files.glob("*.key"))
+    require(keys == ["edge-1.key", "edge-2.key", "public.key"], f"an edge has the keys {keys}")
     for kind in ("pem", "key"):
         shutil.copy(files / f"edge-1.{kind}", files / f"core-3.{kind}")
         shutil.copy(files / f"public.{kind}", files / f"api.{kind}")
