@@ -15,7 +15,7 @@ use super::batch::{self, Batch, Log, Placed};
 use super::files::Files;
 use super::stage::{self, DECLARED, HAS_MESSAGES, QUOTED, STAYS_ARCHIVED, Stage};
 use super::structure::{self, text};
-use crate::bulk::client::{Client, Refusal, escape};
+use crate::bulk::client::{Client, escape};
 use crate::bulk::progress::Progress;
 
 const CHANNELS_IN_FLIGHT: usize = 8;
@@ -107,12 +107,12 @@ impl<'a> Import<'a> {
         let mut path = structure::channel_path(&channel.group, &channel.name);
         if channel.is_direct {
             let route = format!("/v1/direct/{}/{}", escape(&channel.group), escape(&channel.name));
-            let Some(chat) = found(client.ask(Method::GET, &route, "").await?)? else {
+            let Some(chat) = client.find(&route).await? else {
                 return Ok(());
             };
             path = structure::channel_path(text(&chat["group"]), text(&chat["channel"]));
         }
-        let Some(settings) = found(client.ask(Method::GET, &path, "").await?)? else {
+        let Some(settings) = client.find(&path).await? else {
             return Ok(());
         };
         if let Some((at_ms, line, _)) = batch::next(self.stage, channel.id, (0, 0))?
@@ -429,13 +429,5 @@ impl<'a> Import<'a> {
                 row,
             )
             .map(drop)
-    }
-}
-
-/// The JSON of a response, or `None` for 404.
-fn found(answer: Result<Value, Refusal>) -> Result<Option<Value>, Failure> {
-    match answer {
-        Err(refusal) if refusal.status == StatusCode::NOT_FOUND => Ok(None),
-        answer => Ok(Some(answer?)),
     }
 }
