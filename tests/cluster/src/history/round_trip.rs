@@ -51,6 +51,8 @@ pub(super) async fn check(first: &Stage, second: &Stage, report: &mut Report) ->
     let late = first.import(&file, &["--finish"]).await?.imported;
     ensure!(late == LATE_LINES as u64, "a later export adds {late}");
 
+    stops(first).await?;
+
     // An append removes the expired keys of its channel.
     ann.send_message(&live, &hall, message(3)).await?;
     let again = ann.send_message(&live, &hall, message(1)).await?;
@@ -70,6 +72,20 @@ pub(super) async fn check(first: &Stage, second: &Stage, report: &mut Report) ->
     report.compare(&export, &copy)?;
     ensure!(export == copy, "the copy has {:?}", copy.structure);
     privacy(second).await
+}
+
+/// A new message before the last stored one, and a stored id with another time, stop their channel at their line.
+async fn stops(stage: &Stage) -> Result<()> {
+    let file = stage.dir.join("mismatch.jsonl");
+    for (id, reason) in [("new", "does not follow"), ("1", "another time")] {
+        let line = json!({"type": "message", "group": "club", "channel": "hall", "id": id, "at_ms": 1_700_000_000_500_u64});
+        fs::write(&file, line.to_string())?;
+        let error = stage.import(&file, &[]).await.err();
+        let report = error.map(|error| error.to_string()).unwrap_or_default();
+        let is_stopped = report.contains(reason) && report.contains(r#""line":1,"#);
+        ensure!(is_stopped, "the id {id} gives {report:?}");
+    }
+    Ok(())
 }
 
 /// Bob reads the first message of the private channel and the targeted message, and Eve neither.
