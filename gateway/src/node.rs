@@ -339,6 +339,8 @@ impl Gateway {
                 // Sessions close themselves at the deadline, and notify their clients.
                 let _ = timeout(CLOSE_GRACE * 2, self.clients.wait()).await;
             }
+            // A WebTransport session's close capsule is stream data, which closing its connection would discard.
+            let _ = timeout(CLOSE_GRACE, self.workers.wait_idle()).await;
             self.workers
                 .close(u32::from(Code::Draining.number()), "the edge has stopped");
             let _ = timeout(CLOSE_GRACE, self.workers.wait_idle()).await;

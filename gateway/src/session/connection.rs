@@ -156,8 +156,7 @@ impl Connection {
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
             End::Close { code, reason } => {
                 self.context.metrics.refused(code);
-                Box::pin(self.flush_before_close()).await;
-                close(&*self.link, code, &reason);
+                Box::pin(self.flush_and_close(code, &reason)).await;
             }
         }
     }
@@ -570,7 +569,7 @@ impl Connection {
     }
 
     /// Gives the last frames time to arrive, because closing the connection discards data in flight.
-    async fn flush_before_close(&mut self) {
+    async fn flush_and_close(&mut self, code: Code, reason: &str) {
         let mut frames = std::mem::take(&mut self.unwritten);
         frames.extend(std::iter::from_fn(|| self.session.poll_transmit()));
         if let Some(requests) = &self.requests {
@@ -584,6 +583,9 @@ impl Connection {
             }
         };
         let _ = timeout(CLOSE_GRACE, last).await;
+        close(&*self.link, code, reason);
+        // A WebSocket's own task sends the close frame, and a draining edge stops its workers when the last session has ended.
+        let _ = timeout(CLOSE_GRACE, self.link.closed()).await;
     }
 }
 
