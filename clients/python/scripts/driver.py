@@ -203,8 +203,9 @@ class Driver:
         method = getattr(self, op, None) or getattr(self.client, op)
         given = arguments(op, request)
         # Like the drivers of typed languages, ignore arguments that the op does not have.
-        if not hasattr(self, op):
-            given = {name: value for name, value in given.items() if name in inspect.signature(method).parameters}
+        parameters = inspect.signature(method).parameters
+        if not any(one.kind is one.VAR_KEYWORD for one in parameters.values()):
+            given = {name: value for name, value in given.items() if name in parameters}
         result = await method(**given)
         is_change = isinstance(result, throng.Ack) and op not in ("send", "reply")
         return None if is_change or isinstance(result, throng.Fence) else result
