@@ -205,11 +205,12 @@ pub fn play(network: Network, released: Option<OsString>) {
     groups::moderate(&cast);
     if released.is_some() {
         people::are_not_supported(&cast);
-        notifications::are_not_supported(&cast);
         direct::are_not_supported(&cast);
         moderation::are_not_supported(&cast);
         reactions::are_not_supported(&cast);
         search::is_not_supported(&cast);
+        // Last, because it signs the clients out.
+        notifications::are_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
