@@ -335,12 +335,13 @@ impl Gateway {
             self.clients.close();
             let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
             let left = if all_left { 0 } else { self.clients.len() };
-            if left > 0 {
+            let closed = async {
                 // Sessions close themselves at the deadline, and notify their clients.
-                let _ = timeout(CLOSE_GRACE * 2, self.clients.wait()).await;
-            }
-            // A WebTransport session's close capsule is stream data, which closing its connection would discard.
-            let _ = timeout(CLOSE_GRACE, self.workers.wait_idle()).await;
+                self.clients.wait().await;
+                // A WebTransport session's close capsule is stream data, which closing its connection would discard.
+                self.workers.wait_idle().await;
+            };
+            let _ = timeout(CLOSE_GRACE * 2, closed).await;
             self.workers
                 .close(u32::from(Code::Draining.number()), "the edge has stopped");
             let _ = timeout(CLOSE_GRACE, self.workers.wait_idle()).await;

@@ -156,7 +156,12 @@ impl Connection {
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
             End::Close { code, reason } => {
                 self.context.metrics.refused(code);
-                Box::pin(self.flush_and_close(code, &reason)).await;
+                Box::pin(self.flush_before_close()).await;
+                close(&*self.link, code, &reason);
+                let link = Arc::clone(&self.link);
+                drop(self);
+                // A WebSocket's own task sends the close frame, and a draining edge stops its workers after the last client's task.
+                let _ = Box::pin(timeout(CLOSE_GRACE, link.closed())).await;
             }
         }
     }
@@ -569,7 +574,7 @@ impl Connection {
     }
 
     /// Gives the last frames time to arrive, because closing the connection discards data in flight.
-    async fn flush_and_close(&mut self, code: Code, reason: &str) {
+    async fn flush_before_close(&mut self) {
         let mut frames = std::mem::take(&mut self.unwritten);
         frames.extend(std::iter::from_fn(|| self.session.poll_transmit()));
         if let Some(requests) = &self.requests {
@@ -583,9 +588,6 @@ impl Connection {
             }
         };
         let _ = timeout(CLOSE_GRACE, last).await;
-        close(&*self.link, code, reason);
-        // A WebSocket's own task sends the close frame, and a draining edge stops its workers when the last session has ended.
-        let _ = timeout(CLOSE_GRACE, self.link.closed()).await;
     }
 }
 
