@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rustc_hash::FxHashMap;
 use throng_fanout::{Seat, Signal};
 use throng_protocol::ids::{ChannelId, ChannelNumber, DeviceId, GroupId, Position, Seq};
@@ -64,7 +64,8 @@ pub(crate) struct Member {
     /// The client's pending list updates and other notifications.
     pub watch: Arc<Watch>,
     pub inbox: LiveInbox,
-    pub retries: Mutex<Retries>,
+    /// Allocated by the first refusal.
+    retries: Mutex<Option<Box<Retries>>>,
     live: Arc<Live>,
     slot: ConnectionSlot,
     subscriptions: Mutex<FxHashMap<ChannelNumber, Subscription>>,
@@ -108,6 +109,13 @@ impl Member {
             live,
             slot,
             subscriptions: Mutex::default(),
+        })
+    }
+
+    /// Locks the session's record of refused requests and their retries.
+    pub fn retries(&self) -> MappedMutexGuard<'_, Retries> {
+        MutexGuard::map(self.retries.lock(), |retries| {
+            &mut **retries.get_or_insert_default()
         })
     }
 

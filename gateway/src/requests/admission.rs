@@ -63,7 +63,11 @@ impl Requests {
             let claims = grant.and_then(|grant| grant.read().ok());
             claims.is_none_or(|claims| claims.permissions.has(needed))
         });
-        let bypass = || (self.member.retries.lock()).bypass(admitted.fingerprint(), limits.now_ms());
+        let bypass = || {
+            self.member
+                .retries()
+                .bypass(admitted.fingerprint(), limits.now_ms())
+        };
         // The cached grant may predate a promotion.
         let may_be_exempt = limited.kind == Kind::SlowMode || moderation(request).is_some();
         if may_moderate || ((may_be_exempt || self.may_be_retry(request)) && bypass()) {
@@ -110,7 +114,9 @@ impl Admitted {
             let is_public = channel.as_ref().is_some_and(is_public);
             limits.cache_refusal(&self.attempt, member.who.number, is_public, limited);
             if !matches!(limited.kind, Kind::Signal | Kind::HistoryBytes) {
-                (member.retries.lock()).note_unstored(self.fingerprint(), limits.now_ms());
+                member
+                    .retries()
+                    .note_unstored(self.fingerprint(), limits.now_ms());
             }
         }
         result

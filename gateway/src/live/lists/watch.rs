@@ -10,7 +10,8 @@ mod pacing;
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -34,12 +35,31 @@ use crate::limits::{LIST_EXPIRY_WAIT_MAX, LIST_NEWS_SPACING};
 #[derive(Debug)]
 pub(crate) struct Watch {
     turns: Arc<AllTurns>,
-    state: Mutex<State>,
+    state: Mutex<LazyState>,
     changed: Arc<Notify>,
     /// Locked while a `List` is being built.
     listing: AsyncMutex<()>,
     /// Locked while a request waits for the budget: a session that pipelines requests gets no larger share.
     admitting: AsyncMutex<()>,
+}
+
+/// A [`State`] that is allocated by its first mutable access, so that a session without notifications has none.
+#[derive(Debug, Default)]
+struct LazyState(Option<Box<State>>);
+
+impl Deref for LazyState {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        static EMPTY: LazyLock<State> = LazyLock::new(State::default);
+        self.0.as_deref().unwrap_or_else(|| &EMPTY)
+    }
+}
+
+impl DerefMut for LazyState {
+    fn deref_mut(&mut self) -> &mut State {
+        self.0.get_or_insert_default()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -309,18 +329,22 @@ impl Watch {
 
     /// Waits until the next notification is due. Cancel-safe.
     pub async fn next(&self) -> Notification {
-        loop {
+        'wait: loop {
             let changed = self.changed.notified();
             let now = Instant::now();
-            let due = {
+            let due = 'due: {
                 let mut state = self.state.lock();
+                // The checks below would allocate it.
+                if state.0.is_none() {
+                    break 'due None;
+                }
                 if let Some(revocation) = state.revoked {
                     return Notification::Revoked(revocation);
                 }
                 if state.expiry.take_if(|due| *due <= now).is_some() {
                     drop(state);
                     self.note(Cause::User);
-                    continue;
+                    continue 'wait;
                 }
                 if state.profiles.take_if(|due| *due <= now).is_some() {
                     return Notification::Profiles;
@@ -361,6 +385,9 @@ impl Watch {
     pub(super) fn follow(&self, mut groups: BTreeMap<u64, u64>) -> Vec<u64> {
         let mut state = self.state.lock();
         let mut left = Vec::new();
+        if groups.is_empty() && state.0.is_none() {
+            return left;
+        }
         for (mark, salt) in std::mem::take(&mut state.groups) {
             match groups.get_mut(&mark) {
                 Some(kept) => *kept = salt,

@@ -75,6 +75,9 @@ impl Watch {
 
     /// Notifies the client of a change of the user's inbox.
     pub fn inbox_changed(&self, change: &InboxChange<'_>) {
+        if matches!(self.state.lock().inbox, InboxProgress::Off) {
+            return;
+        }
         let known = match &mut self.state.lock().inbox {
             InboxProgress::Following(known) if *known < change.version => {
                 std::mem::replace(known, change.version)

@@ -37,6 +37,23 @@ async fn changes_are_coalesced_into_one_notification_per_second() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idle_session_allocates_no_state_and_is_still_woken() {
+    let watch = Watch::new(Arc::default());
+    let mut next = Box::pin(watch.next());
+    assert_eq!((&mut next).now_or_never(), None);
+    watch.note(Cause::Resync);
+    watch.details_changed();
+    watch.queue_urgent(&frame(1));
+    watch.follow(BTreeMap::new());
+    assert!(watch.state.lock().0.is_none());
+    watch.revoke(Revocation::Erased);
+    assert_eq!(
+        next.now_or_never(),
+        Some(Notification::Revoked(Revocation::Erased))
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_client_that_requested_details_is_notified_of_them() {
     let watch = watch(&Arc::default());
     watch.details_changed();
