@@ -145,10 +145,11 @@ mod tests {
         size_of::<F>()
     }
 
-    /// Every connection has such a task, even while it is idle, so its size matters.
+    /// Every connection has such a task, even while it is idle, so its size matters. With 912 bytes and tokio's own fields it fills
+    /// the allocator's size class of 1,024 bytes; the next one has 1,280.
     #[test]
     fn the_task_of_a_client_stays_small() {
         let bytes = size_of_task(serve);
-        assert!(bytes <= 1_024, "{bytes} bytes");
+        assert!(bytes <= 912, "{bytes} bytes");
     }
 }

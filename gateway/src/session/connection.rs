@@ -154,16 +154,18 @@ impl Connection {
         match end {
             End::Gone => {}
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
-            End::Close { code, reason } => {
-                self.context.metrics.refused(code);
-                Box::pin(self.flush_before_close()).await;
-                close(&*self.link, code, &reason);
-                let link = Arc::clone(&self.link);
-                drop(self);
-                // A WebSocket's own task sends the close frame, and a draining edge stops its workers after the last client's task.
-                let _ = Box::pin(timeout(CLOSE_GRACE, link.closed())).await;
-            }
+            End::Close { code, reason } => Box::pin(self.close_with(code, reason)).await,
         }
+    }
+
+    async fn close_with(mut self: Box<Self>, code: Code, reason: String) {
+        self.context.metrics.refused(code);
+        self.flush_before_close().await;
+        close(&*self.link, code, &reason);
+        let link = Arc::clone(&self.link);
+        drop(self);
+        // A WebSocket's own task sends the close frame, and a draining edge stops its workers after the last client's task.
+        let _ = timeout(CLOSE_GRACE, link.closed()).await;
     }
 
     /// Flushes pending frames, then waits for the next event and handles it.
