@@ -108,6 +108,7 @@ struct Crowd<'a> {
 pub async fn run(args: ReactionsArgs) -> Result<Outcome> {
     let began = Instant::now();
     let cluster = args.program.start(&FLAGS)?;
+    separate_edges(&cluster).await?;
     let shards = Operator::of(cluster.dir())?.shards().await?;
     let crowd = Crowd::create(&args, &cluster, &shards).await?;
     let other = create_channel(&cluster, &shards, crowd.shard, "other").await?;
@@ -134,6 +135,18 @@ pub async fn run(args: ReactionsArgs) -> Result<Outcome> {
     figures["wall_s"] = began.elapsed().as_secs_f64().into();
     let report = Report { figures, findings };
     Outcome::new(&report, report.findings.clone())
+}
+
+/// Removes each edge from the configuration of the other. Otherwise an edge redirects its clients there during the leader kill.
+async fn separate_edges(cluster: &Cluster) -> Result<()> {
+    for (edge, other) in [("edge-1", 2), ("edge-2", 1)] {
+        let change = |text: &str| {
+            let (before, entry) = text.split_once(&format!("[[edges]]\nid = {other}\n"))?;
+            Some(format!("{before}{}", &entry[entry.find("\n[")?..]))
+        };
+        cluster.reconfigure(edge, &change).await?;
+    }
+    Ok(())
 }
 
 /// Creates a group of `author` with one channel on a message shard.
