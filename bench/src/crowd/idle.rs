@@ -37,6 +37,7 @@ pub struct IdleArgs {
 struct Row {
     connections: usize,
     edge_rss_bytes: u64,
+    edge_anonymous_bytes: u64,
     core_rss_bytes: u64,
     core_anonymous_bytes: u64,
 }
@@ -45,7 +46,7 @@ struct Row {
 struct Report {
     groups: u32,
     rows: Vec<Row>,
-    /// Resident bytes of the edge per additional connection.
+    /// Resident bytes of the edge per additional connection. At least the anonymous ones, since the kernel may evict mapped files.
     bytes_per_connection: f64,
     /// Resident bytes of all core nodes per additional connection, including mapped pages of the store.
     core_bytes_per_connection: f64,
@@ -81,6 +82,7 @@ pub async fn run(args: IdleArgs) -> Result<Outcome> {
         rows.push(Row {
             connections: size,
             edge_rss_bytes: machine::rss(&edges)?,
+            edge_anonymous_bytes: machine::anonymous(&edges)?,
             core_rss_bytes: machine::rss(&cores)?,
             core_anonymous_bytes: machine::anonymous(&cores)?,
         });
@@ -93,7 +95,7 @@ pub async fn run(args: IdleArgs) -> Result<Outcome> {
     };
     let report = Report {
         groups: args.groups,
-        bytes_per_connection: slope(|row| row.edge_rss_bytes),
+        bytes_per_connection: slope(|row| row.edge_rss_bytes).max(slope(|row| row.edge_anonymous_bytes)),
         core_bytes_per_connection: slope(|row| row.core_rss_bytes),
         core_anonymous_bytes_per_connection: slope(|row| row.core_anonymous_bytes),
         rows,
