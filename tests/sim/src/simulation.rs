@@ -33,6 +33,11 @@ const LIVENESS_MAX: Us = 60_000_000;
 const RESTARTS_MAX: usize = 30;
 /// The idle time before the disks are read, since applied state reaches them with a delay.
 const QUIET: Us = 1_000_000;
+/// The time limit for an applied entry to reach the disk. It waits up to a second for the shard's flush, another for the store's
+/// checkpoint, and 100 ms for a group commit.
+const PERSIST_MAX: Us = 2_500_000;
+/// The time limit for all disks to agree, however many entries are committed meanwhile.
+const FLUSH_MAX: Us = 8_000_000;
 /// The interval at which leaders and Raft progress are polled.
 const LOOK: Us = 20_000;
 
@@ -203,11 +208,20 @@ impl Simulation {
         }
     }
 
-    /// Runs for [`QUIET`], and then for up to as long again while the replicas' applied indexes differ in memory or on disk.
+    /// Runs for [`QUIET`], and then while the replicas' applied indexes differ in memory or on disk. Background work, such as a leader
+    /// transfer, may commit an entry at any time, so [`PERSIST_MAX`] counts from the last one.
     pub(crate) fn flush(&mut self) {
         self.record(Where::World, What::Phase(Phase::Scan));
-        let until = self.now + QUIET;
-        while self.now < until || (self.now < until + QUIET && self.uneven()) {
+        let began = self.now;
+        while self.now < began + QUIET {
+            self.window();
+        }
+        let (mut applied, mut since) = (Vec::new(), self.now);
+        while self.now < (since + PERSIST_MAX).min(began + FLUSH_MAX) && self.uneven() {
+            let current: Vec<_> = self.cores.iter().map(Core::applied).collect();
+            if current != applied {
+                (applied, since) = (current, self.now);
+            }
             self.window();
         }
     }
