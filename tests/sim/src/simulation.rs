@@ -209,9 +209,8 @@ impl Simulation {
     }
 
     /// Runs for [`QUIET`], and then while the replicas' applied indexes differ in memory or on disk. Background work, such as a leader
-    /// transfer, may commit an entry at any time, so [`PERSIST_MAX`] counts from the last one.
+    /// transfer, may commit an entry at any time, so each applied entry restarts [`PERSIST_MAX`], up to [`FLUSH_MAX`] in all.
     pub(crate) fn flush(&mut self) {
-        self.record(Where::World, What::Phase(Phase::Scan));
         let began = self.now;
         while self.now < began + QUIET {
             self.window();
@@ -224,6 +223,7 @@ impl Simulation {
             }
             self.window();
         }
+        self.record(Where::World, What::Phase(Phase::Scan));
     }
 
     fn set_up(&mut self) -> Result<(), String> {

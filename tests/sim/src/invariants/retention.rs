@@ -19,9 +19,6 @@ mod rules;
 
 use rules::{Rule, not_too_early};
 
-/// The maximum time for which a run continues after its last event.
-const QUIET_US: u64 = 3_000_000;
-
 /// The `Hole` number of a change whose message was removed by retention.
 const GONE: u8 = 3;
 
@@ -58,7 +55,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         check_stretch(run, log, stretch)?;
     }
     let last = run.history.events().last();
-    let ended_us = last.map_or(0, |event| event.at_us) + QUIET_US;
+    let ended_us = last.map_or(0, |event| event.at_us);
     // Notices about quoted messages do not count towards the limit.
     let head = Seq(log.head.0 - notices(log));
     let end = not_too_early(&rules, &entries, (log.oldest, head), ended_us);
