@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use throng_harness::process::Running;
 
 use self::load::Order;
-use self::machine::{Halves, Totals};
+use self::machine::{Halves, Memory, Totals};
 pub use self::meter::Seen;
 use self::report::{Report, Sample, Skipped};
 use self::scenario::Scenario;
@@ -171,7 +171,7 @@ pub fn measure(
     halves: &Halves,
 ) -> Result<Sample> {
     let server = Server::start(system, program, &halves.servers)?;
-    let idle = machine::rss(&server.pids()?.all())?;
+    let idle = Memory::read(&server.pids()?.all())?;
     let order = Order {
         scenario: *scenario,
         target: server.target(),
@@ -179,7 +179,7 @@ pub fn measure(
     let mut load = start_load(&order, &halves.load).with_context(|| format!("with {system}"))?;
     let parts = server.pids()?;
     let (pids, cores) = (parts.all(), parts.cores);
-    let connected = machine::rss(&pids)?;
+    let connected = Memory::read(&pids)?;
     let cores_before = machine::cpu_s(&cores)?;
     let before = Meters::read(&pids, load.pid())?;
     let mut seen: Seen = step(&mut load, "go").with_context(|| format!("with {system}"))?;
@@ -199,7 +199,7 @@ pub fn measure(
         busy_cpus: spent.servers_s / spent.wall_s.max(0.001),
         load_share: spent.load_s / (spent.wall_s.max(0.001) * halves.load.len() as f64),
         wall_s: spent.wall_s,
-        rss_per_conn: (connected as f64 - idle as f64) / connections,
+        rss_per_conn: connected.growth_since(idle) / connections,
         packets_per_delivery: spent.totals.packets as f64 / deliveries,
         foreign_cpu: spent.foreign(),
         seen,

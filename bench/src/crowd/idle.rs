@@ -115,9 +115,10 @@ impl fmt::Display for Report {
         for row in &self.rows {
             writeln!(
                 f,
-                "{:>7} connections: edge {:.1} MiB, core nodes {:.1} MiB",
+                "{:>7} connections: edge {:.1} MiB ({:.1} MiB anonymous), core nodes {:.1} MiB",
                 row.connections,
                 row.edge_rss_bytes as f64 / 1_048_576.0,
+                row.edge_anonymous_bytes as f64 / 1_048_576.0,
                 row.core_rss_bytes as f64 / 1_048_576.0
             )?;
         }

@@ -102,6 +102,27 @@ pub fn anonymous(pids: &[u32]) -> Result<u64> {
     memory(pids, "RssAnon:")
 }
 
+/// A reading of the memory of processes.
+#[derive(Debug, Clone, Copy)]
+pub struct Memory {
+    rss: u64,
+    anonymous: u64,
+}
+
+impl Memory {
+    pub fn read(pids: &[u32]) -> Result<Self> {
+        Ok(Self {
+            rss: rss(pids)?,
+            anonymous: anonymous(pids)?,
+        })
+    }
+
+    /// The growth of resident bytes, but at least that of the anonymous ones: the kernel may evict mapped files between two readings.
+    pub fn growth_since(self, before: Self) -> f64 {
+        (self.rss as f64 - before.rss as f64).max(self.anonymous as f64 - before.anonymous as f64)
+    }
+}
+
 fn memory(pids: &[u32], field: &str) -> Result<u64> {
     pids.iter().map(|pid| memory_bytes(*pid, field)).sum()
 }
