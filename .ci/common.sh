@@ -151,7 +151,7 @@ bugs_tests() (
     local mistake package name
     while read -r mistake package name; do
         echo "$mistake in $package"
-        "${tests[@]}" "$name"
+        "${tests[@]}" "$name" </dev/null
         unnoticed "$mistake" "^test .*$name .*FAILED" "${tests[@]}" "$name"
     done <<'END'
 inbox_repeat_applied throng-state a_repeated_opening_does_not_empty_a_log
