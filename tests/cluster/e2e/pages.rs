@@ -21,7 +21,7 @@ use page::Page;
 
 /// The prefixes of commands that are skipped, each with the reason.
 const LEFT_OUT: &[(&str, &str)] = &[
-    (".ci/release", "the long checks, which take an hour"),
+    (".ci/release", "the long checks, which take hours"),
     (".ci/run", "runs these tests"),
     ("apt-get install", "changes the machine"),
     ("cargo build", "cargo has built what these tests run"),
@@ -39,6 +39,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "fuzz/run.sh",
         "ten minutes for each target; tests/fuzz replays what was found",
     ),
+    ("go install", "changes the machine"),
     ("rustup target add aarch64-apple-ios", "changes the toolchain"),
     (
         "clients/swift/package.sh",
@@ -61,11 +62,11 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "target/planted/release/throng-cluster",
-        "needs a build with injected bugs; .ci/run makes and runs one",
+        "needs a build with injected bugs; .ci/release makes and runs one",
     ),
     (
         "target/planted/release/throng-power",
-        "needs a build with injected bugs; .ci/run makes and runs one",
+        "needs a build with injected bugs; .ci/release makes and runs one",
     ),
     (
         "target/dist/throng-bench",
@@ -89,7 +90,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "throng-sim",
-        "many minutes, and a build with injected bugs; .ci/run makes and runs one",
+        "many minutes, and a build with injected bugs; .ci/release makes and runs one",
     ),
 ];
 

@@ -83,8 +83,8 @@ pub fn needs_a_cluster(page: &Page) -> bool {
 pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
     let dir = tempfile::tempdir().expect("a directory");
     let (here, started) = (dir.path().join("here"), dir.path().join("started"));
-    let commands = dir.path().join("commands");
-    for made in [&here, &started, &commands] {
+    let (commands, home) = (dir.path().join("commands"), dir.path().join("home"));
+    for made in [&here, &started, &commands, &home] {
         fs::create_dir(made).expect("made");
     }
     install_stubs(&here, &commands);
@@ -102,6 +102,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         .arg(&script)
         .current_dir(&here)
         .env("PATH", format!("{}:{path}", commands.display()))
+        .env("HOME", &home)
         .env("BINARY", throng().path())
         .env("STARTED", &started)
         .env("SERVES", SERVES)
@@ -119,6 +120,12 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         "{}:{last}: the example fails ({status}). If it cannot run here, add it to a table in tests/cluster/e2e/pages.rs.\n{}",
         page.path,
         tail_of(&errors)
+    );
+    let installed: Vec<_> = fs::read_dir(&home).expect("readable").collect();
+    assert!(
+        installed.is_empty(),
+        "{}: an example writes to the home directory: {installed:?}. Add it to a table in tests/cluster/e2e/pages.rs.",
+        page.path
     );
     // The responses of examples that run elsewhere are checked there.
     let typed: BTreeSet<usize> = commands_of(page).into_iter().map(|(line, ..)| line).collect();
