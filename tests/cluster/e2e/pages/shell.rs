@@ -103,6 +103,8 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         .current_dir(&here)
         .env("PATH", format!("{}:{path}", commands.display()))
         .env("HOME", &home)
+        // The system Python of macOS caches bytecode in the home directory.
+        .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("BINARY", throng().path())
         .env("STARTED", &started)
         .env("SERVES", SERVES)
@@ -124,7 +126,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
     let installed: Vec<_> = fs::read_dir(&home).expect("readable").collect();
     assert!(
         installed.is_empty(),
-        "{}: an example writes to the home directory: {installed:?}. Add it to a table in tests/cluster/e2e/pages.rs.",
+        "{}: an example writes to the home directory: {installed:?}. Add the example to a table in tests/cluster/e2e/pages.rs.",
         page.path
     );
     // The responses of examples that run elsewhere are checked there.
