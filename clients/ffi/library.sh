@@ -6,13 +6,16 @@
 set -eu
 cd "$(dirname "$0")"
 
-# SQLite and ring need no tables to unwind by: no panic passes through them. Paths of this machine are nobody's business.
+# SQLite and ring need no tables to unwind by: no panic passes through them.
 flags="-fno-asynchronous-unwind-tables -fno-unwind-tables"
 # GCC has it since release 12.
 if ${CC:-cc} -Oz -x c -c /dev/null -o /dev/null 2>/dev/null; then flags="-Oz $flags"; fi
 export CFLAGS="${CFLAGS:-} $flags"
+# No absolute path may reach the library. Those of the workspace's own sources are relative, so clones that share a target directory
+# get the same flags and reuse the dependencies.
 sources="${CARGO_HOME:-$HOME/.cargo}"
-export RUSTFLAGS="${RUSTFLAGS:-} --remap-path-prefix=$sources/registry/src= --remap-path-prefix=$(cd ../.. && pwd)="
+output=$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
+export RUSTFLAGS="${RUSTFLAGS:-} --remap-path-prefix=$sources/registry/src= --remap-path-prefix=$output=target"
 
 target=${1:-}
 # Relocations in short form are a thirtieth of the library. glibc knows them since 2.36: THRONG_PORTABLE=1 is for older machines.
@@ -39,5 +42,5 @@ LIBSQLITE3_FLAGS="$(sed -n 's/^LIBSQLITE3_FLAGS = "\(.*\)"$/\1/p' ../../.cargo/c
 export LIBSQLITE3_FLAGS
 cargo rustc --locked --profile sdk --lib --crate-type "$kind" ${target:+--target "$target"} -- $fold >&2
 
-built="$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/${target:+$target/}sdk"
+built="$output/${target:+$target/}sdk"
 ls "$built"/libthrong_ffi.so "$built"/libthrong_ffi.dylib "$built"/libthrong_ffi.a 2>/dev/null | head -n 1
