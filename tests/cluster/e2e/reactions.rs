@@ -30,14 +30,24 @@ async fn a_reaction_reaches_other_devices_changes_no_list_and_is_erased_with_its
 
 /// Bob, at the first edge, gets the count. His list gets no update for it, and needs no request for the next message.
 async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
-    const ROUNDS: u64 = 4;
+    const ROUNDS: u64 = 8;
     cluster.api("PATCH", "settings", json!({"direct_chats": true}));
     let (group, channel) = ann.open_direct(&user("bob")).await.expect("opened");
     let (room, mut list) = (Room { group, channel }, LiveList::new(bob));
     let mut message = room.send(ann, "one").await;
     list.until_row(&room, |row| row.head == message.seq).await;
+    let cat = cluster.connect("cat", 0).await;
+    let (group, channel) = cat.open_direct(&user("bob")).await.expect("opened");
+    let other = Room { group, channel };
+    // Updates arrive in order, so the list is current once it has a later message of another chat.
+    let synchronize = async |list: &mut LiveList| {
+        let marker = other.send(&cat, "marker").await;
+        list.until_row(&other, |row| row.head == marker.seq).await;
+    };
+    synchronize(&mut list).await;
     let (mut live, before) = (room.subscribe(bob).await, list_requests(cluster));
 
+    let mut rows_at_publication = 0;
     for unread in 2..2 + ROUNDS {
         let added = ann.add_reaction(&room.group, &room.channel, message, "👍").await;
         added.expect("stored");
@@ -47,15 +57,24 @@ async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
                 .expect("in time")
                 .expect("delivered")
         };
-        assert_eq!(next().await.target, message.seq);
-        let previous = std::mem::replace(&mut message, room.send(ann, "more").await);
+        let publication = next().await;
+        assert_eq!(publication.target, message.seq);
+        synchronize(&mut list).await;
+        let row = |list: &LiveList| list.list.get(&room.group, &room.channel).cloned().expect("a row");
+        rows_at_publication += u64::from(row(&list).head == publication.seq);
+        message = room.send(ann, "more").await;
         assert_eq!(next().await.seq, message.seq);
-        list.until_row(&room, |row| row.head != previous.seq).await;
-        let row = list.list.get(&room.group, &room.channel).expect("a row");
-        assert_eq!((row.head, row.unread), (message.seq, unread));
+        list.until_row(&room, |row| row.head == message.seq).await;
+        assert_eq!(row(&list).unread, unread);
     }
-    // The notices of the new chat can cause requests at any time, but a gap would cause one in every round.
-    assert!(list_requests(cluster) - before < ROUNDS);
+    // The notices of the new chats can cause a few requests at any time, and a response may end at a publication. A gap would cause
+    // a request in every round, and an update for the publication would show in every round.
+    let requests = list_requests(cluster) - before;
+    assert!(requests < ROUNDS, "{requests} list requests");
+    assert!(
+        rows_at_publication < ROUNDS,
+        "{rows_at_publication} rows ended at a publication"
+    );
 }
 
 /// The first edge's counter of list requests.
