@@ -41,11 +41,12 @@ const PROGRESS_EVERY: usize = 10_000;
 const PING_EVERY: Duration = Duration::from_secs(20);
 
 /// Connects members until there are `count`. Meanwhile those already connected are kept alive by staggered pings.
+/// Returns the member whose ping is due next.
 async fn connect_members<F>(
     crowd: &mut Vec<Member>,
     count: usize,
     mut connect: impl FnMut(usize) -> F,
-) -> Result<()>
+) -> Result<usize>
 where
     F: Future<Output = Result<Member>> + Send + 'static,
 {
@@ -64,7 +65,7 @@ where
             eprintln!("{} connected", crowd.len());
         }
     }
-    Ok(())
+    Ok((turn + 1) % count.max(1))
 }
 
 /// Creates groups with one channel each, and returns their names.

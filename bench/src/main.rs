@@ -152,7 +152,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Scale(args) => scale::run(&args),
         Command::Search(args) => on_tokio(search::run(args)),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
-        Command::Hold(args) => on_tokio(crowd::hold::run(args)),
+        Command::Hold(args) => on_one_thread(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
         Command::Feeds(args) => feeds::run(&args),
         Command::Firehose(args) => hot::firehose::run(&args),

@@ -18,6 +18,11 @@ use crate::report::{Findings, Outcome};
 
 /// The interval at which the load checks for due work.
 const TICK: Duration = Duration::from_millis(10);
+/// The load pauses while this many pings are in flight. After a stall of the machine, the overdue work would otherwise queue up at the
+/// edge for longer than QUIC's probe timeout, which is 30 ms on loopback, and the probes would keep the shared cores saturated.
+const PINGS_IN_FLIGHT_MAX: u64 = 128;
+/// How far the load may fall behind its schedule. With the ping interval, it stays below the edge's idle timeout.
+const LAG_MAX: Duration = Duration::from_secs(30);
 /// How long acks and deliveries may take after the last message.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -48,6 +53,8 @@ struct Report {
     groups: usize,
     minutes: u32,
     connected_s: f64,
+    /// The longest delay of the load behind its schedule. The delivery latencies include it.
+    lag_max_ms: u128,
     sent: u64,
     acked: u64,
     refused: u64,
@@ -72,7 +79,7 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
     let stats = Stats::new(names.len())?;
     let began = Instant::now();
     let mut crowd = Vec::with_capacity(count);
-    connect_members(&mut crowd, count, |number| {
+    let first_ping = connect_members(&mut crowd, count, |number| {
         let (factory, names, stats) = (factory.clone(), names.clone(), stats.clone());
         async move {
             let group = number / members;
@@ -84,7 +91,7 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
     eprintln!("{count} connected after {connected_s:.0} s");
     let Pids { edges, cores } = cluster.pids()?;
     let before = (machine::cpu_s(&edges)?, machine::cpu_s(&cores)?);
-    let sent = load(&args, &mut crowd, &stats).await?;
+    let (sent, lag_max) = load(&args, &mut crowd, first_ping, &stats).await?;
     let size_of = |group: usize| members.min(count - group * members) as u64;
     let expected = || -> u64 {
         let groups = stats.acked.iter().enumerate();
@@ -106,6 +113,7 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
         groups: names.len(),
         minutes: args.minutes,
         connected_s,
+        lag_max_ms: lag_max.as_millis(),
         sent,
         acked,
         refused,
@@ -126,12 +134,18 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
         faults == 0,
         "messages were lost, refused, duplicated or reordered",
     );
+    findings.check(lag_max <= LAG_MAX, "the load fell too far behind its schedule");
     findings.check(report.live == count, "connections were lost");
     Outcome::new(&report, findings)
 }
 
-/// An open loop that sends, pings and acks on a fixed schedule. Returns the number of messages sent.
-async fn load(args: &HoldArgs, crowd: &mut [Member], stats: &Stats) -> Result<u64> {
+/// Sends, pings and acks on a fixed schedule. Returns the number of messages sent, and the longest delay behind the schedule.
+async fn load(
+    args: &HoldArgs,
+    crowd: &mut [Member],
+    first_ping: usize,
+    stats: &Stats,
+) -> Result<(u64, Duration)> {
     let count = crowd.len() as u64;
     let minute = Duration::from_secs(60);
     let of_a_minute = |number: u64| minute.mul_f64(number as f64 / count as f64);
@@ -139,32 +153,35 @@ async fn load(args: &HoldArgs, crowd: &mut [Member], stats: &Stats) -> Result<u6
     let total = count * u64::from(args.minutes);
     let began = Instant::now();
     let (mut sent, mut pinged, mut acks) = (0, 0_u32, Vec::new());
+    // All work that was due by `reached` is done.
+    let (mut reached, mut lag_max) = (began, Duration::ZERO);
     let mut ticks = tokio::time::interval(TICK);
-    loop {
+    while reached < began + of_a_minute(total) && lag_max <= LAG_MAX {
         ticks.tick().await;
-        while sent < total && began + of_a_minute(sent) <= Instant::now() {
+        lag_max = lag_max.max(reached.elapsed());
+        if stats.pings_in_flight.load(Ordering::Relaxed) >= PINGS_IN_FLIGHT_MAX {
+            continue;
+        }
+        reached = Instant::now().min(reached + 2 * TICK);
+        while sent < total && began + of_a_minute(sent) <= reached {
             let now_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
             let body = stats.body(began + of_a_minute(sent), args.size as usize);
             let member = &mut crowd[usize::try_from(sent % count)?];
             member.send(sent, u64::try_from(now_ms)?, body).await?;
             sent += 1;
         }
-        while began + ping_every * pinged <= Instant::now() {
-            crowd[pinged as usize % crowd.len()].ping().await?;
+        while began + ping_every * pinged <= reached {
+            crowd[(first_ping + pinged as usize) % crowd.len()].ping().await?;
             pinged += 1;
         }
         acks.append(&mut stats.unacked.lock());
-        let due = Instant::now();
-        let is_due =
-            |(since, _): &(Instant, usize)| due - *since >= Duration::from_millis(ACK_DELAY_MS) - 5 * TICK;
-        let first = acks.partition_point(is_due);
-        for (_, number) in acks.drain(..first) {
+        let delay = Duration::from_millis(ACK_DELAY_MS) - 5 * TICK;
+        let due = acks.partition_point(|(since, _)| *since + delay <= reached);
+        for (_, number) in acks.drain(..due) {
             crowd[number].ack().await?;
         }
-        if sent == total && began + of_a_minute(total) <= Instant::now() {
-            return Ok(sent);
-        }
     }
+    Ok((sent, lag_max))
 }
 
 impl fmt::Display for Report {
