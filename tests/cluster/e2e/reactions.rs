@@ -39,7 +39,7 @@ async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
     let cat = cluster.connect("cat", 0).await;
     let (group, channel) = cat.open_direct(&user("bob")).await.expect("opened");
     let other = Room { group, channel };
-    // Updates arrive in order, so the list is current once it has a later message of another chat.
+    // An update for a publication would nearly always precede that of a later message in another chat.
     let synchronize = async |list: &mut LiveList| {
         let marker = other.send(&cat, "marker").await;
         list.until_row(&other, |row| row.head == marker.seq).await;
@@ -68,11 +68,11 @@ async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
         assert_eq!(row(&list).unread, unread);
     }
     // The notices of the new chats can cause a few requests at any time, and a response may end at a publication. A gap would cause
-    // a request in every round, and an update for the publication would show in every round.
+    // a request in every round, and an update for the publication would show in most.
     let requests = list_requests(cluster) - before;
     assert!(requests < ROUNDS, "{requests} list requests");
     assert!(
-        rows_at_publication < ROUNDS,
+        rows_at_publication <= ROUNDS / 2,
         "{rows_at_publication} rows ended at a publication"
     );
 }
