@@ -21,8 +21,8 @@ const TICK: Duration = Duration::from_millis(10);
 /// The load pauses while this many pings are in flight. After a stall of the machine, the overdue work would otherwise queue up at the
 /// edge for longer than QUIC's probe timeout, which is 30 ms on loopback, and the probes would keep the shared cores saturated.
 const PINGS_IN_FLIGHT_MAX: u64 = 128;
-/// How far the load may fall behind its schedule. With the ping interval, it stays below the edge's idle timeout.
-const LAG_MAX: Duration = Duration::from_secs(30);
+/// How far the load may fall behind its schedule, so that an edge cannot pass by slowing it down.
+const LAG_MAX: Duration = Duration::from_secs(5);
 /// How long acks and deliveries may take after the last message.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -188,8 +188,8 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{} of {} connections live after {} min, {} groups",
-            self.live, self.connections, self.minutes, self.groups
+            "{} of {} connections live after {} min, {} groups; the load lagged by up to {} ms",
+            self.live, self.connections, self.minutes, self.groups, self.lag_max_ms
         )?;
         writeln!(
             f,
