@@ -278,7 +278,12 @@ mod tests {
     /// Only Linux allows several workers, and a directory for files excludes their URL.
     fn with_all_settings(example: &str) -> String {
         let text = uncommented(example).replace("workers = 4", "workers = 1");
-        text.replace("directory = \"files\"\n", "")
+        let text = text.replace("directory = \"files\"\n", "");
+        // The text is parsed thousands of times, and most of it is comments.
+        let lines = text
+            .lines()
+            .map(|line| if line.starts_with('#') { "#" } else { line });
+        lines.collect::<Vec<_>>().join("\n")
     }
 
     /// Each setting's line index, table and key.
