@@ -18,8 +18,8 @@ use crate::report::{Findings, Outcome};
 
 /// The interval at which the load checks for due work.
 const TICK: Duration = Duration::from_millis(10);
-/// The load pauses while this many pings are in flight. After a stall of the machine, the overdue work would otherwise queue up at the
-/// edge for longer than QUIC's probe timeout, which is 30 ms on loopback, and the probes would keep the shared cores saturated.
+/// The load pauses while this many pings are in flight. After a stall of the machine, the overdue work could otherwise queue up at the
+/// edge for longer than QUIC's probe timeout, which is short on loopback, and the probes could keep the shared cores saturated.
 const PINGS_IN_FLIGHT_MAX: u64 = 128;
 /// How far the load may fall behind its schedule, so that an edge cannot pass by slowing it down.
 const LAG_MAX: Duration = Duration::from_secs(5);
