@@ -121,4 +121,4 @@ impl AsyncUdpSocket for GsoSocket {
 
 #[cfg(test)]
 #[cfg(all(target_os = "linux", feature = "server"))]
-mod tests;
+pub(crate) mod tests;

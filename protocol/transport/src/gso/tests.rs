@@ -24,7 +24,7 @@ use crate::{ClientEndpoint, Limits, ServerEndpoint};
 /// The size of the test message, which is large enough to need many GSO batches.
 const MESSAGE: usize = 64 * 1024;
 /// The timeout of the tests, long enough for a busy machine. A passing test never waits for it to expire.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone, Copy)]
 struct NoChecksum;
@@ -37,7 +37,7 @@ nix::setsockopt_impl!(
 );
 
 /// A loopback socket on which GSO fails if `refuses` is set.
-fn bound(refuses: bool) -> UdpSocket {
+pub(crate) fn bound(refuses: bool) -> UdpSocket {
     let socket = socket::bind(([127, 0, 0, 1], 0).into()).unwrap();
     setsockopt(&socket, NoChecksum, &refuses).unwrap();
     socket

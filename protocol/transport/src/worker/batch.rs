@@ -1,7 +1,7 @@
 //! Batches outgoing datagrams into few system calls.
 //!
 //! Fan-out sends one small datagram per subscriber, and one system call each would be a third of a delivery's
-//! kernel CPU time. Several datagrams to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
+//! kernel CPU time. A hot channel sends one [GSO batch](gso) per subscriber, and these share system calls too.
 //! This module handles only the socket, not connections.
 
 use std::io;
@@ -15,7 +15,7 @@ use tokio::net::UdpSocket;
 use super::SEGMENTS_MAX;
 use crate::gso;
 
-/// The number of slots in a batch, and so the maximum number of datagrams per `sendmmsg`. Larger batches gained nothing measurable.
+/// The number of slots in a batch, and so the maximum number of messages per `sendmmsg`. Larger batches gained nothing measurable.
 pub(super) const BATCH: usize = 64;
 /// The initial capacity of a slot's buffer: the Ethernet MTU.
 const BUFFER: usize = 1_500;
@@ -70,17 +70,16 @@ impl Outlet {
         self.udp.max_gso_segments().min(SEGMENTS_MAX)
     }
 
-    /// Sends datagrams with one `sendmmsg`, and returns how many slots were consumed. If the kernel rejects the first datagram, that one
-    /// is skipped and counts as lost in transit.
+    /// Sends a [`run`] with one `sendmmsg`, and returns how many slots were consumed. A single datagram that the kernel rejects is skipped
+    /// and counts as lost in transit. A rejected GSO batch is retried through `quinn-udp`, which may disable GSO for the whole socket.
     #[cfg(target_os = "linux")]
     fn send_run(&self, slots: &[Slot]) -> io::Result<usize> {
-        let source = slots.first().and_then(|slot| slot.to.source);
-        let source = source.filter(|_| self.names_source);
-        let sent = self
-            .io
-            .try_io(Interest::WRITABLE, || linux::send(&self.io, slots, source));
-        match sent {
+        let Some(first) = slots.first() else { return Ok(0) };
+        let source = first.to.source.filter(|_| self.names_source);
+        let send = || linux::send(&self.io, slots, source, first.to.segment);
+        match self.io.try_io(Interest::WRITABLE, send) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
+            Err(_) if first.to.segment.is_some() => self.send_one(first).map(|()| 1),
             Err(error) => {
                 tracing::debug!(%error, "a datagram was not sent");
                 Ok(1)
@@ -183,7 +182,8 @@ impl Batch {
     pub fn flush(&mut self, outlet: &Outlet) -> io::Result<()> {
         while self.sent < self.filled {
             let rest = &self.slots[self.sent..self.filled];
-            let run = if outlet.marks { run(rest) } else { 0 };
+            let is_supported = outlet.marks && (rest[0].to.segment.is_none() || outlet.segments() > 1);
+            let run = if is_supported { run(rest) } else { 0 };
             self.sent += if run > 1 {
                 outlet.send_run(&rest[..run])?
             } else {
@@ -209,11 +209,13 @@ impl Batch {
     }
 }
 
-/// The number of leading slots that fit into one `sendmmsg`: single ECT(0) datagrams with the same source address.
+/// The number of leading slots that fit into one `sendmmsg`: ECT(0), with the same source address and segment size.
 fn run(slots: &[Slot]) -> usize {
-    let source = slots.first().and_then(|slot| slot.to.source);
-    let alike = |slot: &&Slot| {
-        slot.to.segment.is_none() && slot.to.ecn == Some(EcnCodepoint::Ect0) && slot.to.source == source
+    let Some(Slot { to: first, .. }) = slots.first() else {
+        return 0;
+    };
+    let alike = |Slot { to, .. }: &&Slot| {
+        to.ecn == Some(EcnCodepoint::Ect0) && (to.source, to.segment) == (first.source, first.segment)
     };
     slots.iter().take_while(alike).count()
 }
@@ -238,8 +240,14 @@ mod linux {
 
     use super::Slot;
 
-    /// Calls `sendmmsg` once; returns the number of datagrams sent.
-    pub(super) fn send(socket: &UdpSocket, slots: &[Slot], source: Option<IpAddr>) -> io::Result<usize> {
+    /// Calls `sendmmsg` once; returns the number of slots sent.
+    pub(super) fn send(
+        socket: &UdpSocket,
+        slots: &[Slot],
+        source: Option<IpAddr>,
+        segment: Option<usize>,
+    ) -> io::Result<usize> {
+        let segment = segment.map(u16::try_from).transpose().map_err(io::Error::other)?;
         let contents: Vec<[IoSlice<'_>; 1]> = slots
             .iter()
             .map(|slot| [IoSlice::new(&slot.buffer[..slot.to.bytes])])
@@ -253,8 +261,15 @@ mod linux {
             .iter()
             .map(ControlMessage::Ipv4PacketInfo)
             .chain(v6.iter().map(ControlMessage::Ipv6PacketInfo))
+            .chain(segment.iter().map(ControlMessage::UdpGsoSegments))
             .collect();
-        let space = (!control.is_empty()).then(|| nix::cmsg_space!(in6_pktinfo));
+        // The kernel parses the whole buffer, so it must have no spare room.
+        let spaces = [
+            v4.map(|_| nix::cmsg_space!(in_pktinfo)),
+            v6.map(|_| nix::cmsg_space!(in6_pktinfo)),
+            segment.map(|_| nix::cmsg_space!(u16)),
+        ];
+        let space = spaces.into_iter().flatten().reduce(|a, b| [a, b].concat());
         let mut headers = MultiHeaders::preallocate(slots.len(), space);
         let flags = MsgFlags::MSG_DONTWAIT;
         let sent = sendmmsg(
@@ -289,3 +304,7 @@ mod linux {
         })
     }
 }
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests;
