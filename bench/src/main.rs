@@ -30,6 +30,7 @@ mod receipts;
 mod report;
 mod scale;
 mod search;
+mod throttle;
 mod trace;
 mod unread;
 
