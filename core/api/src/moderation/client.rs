@@ -50,7 +50,11 @@ impl HookClient for HttpHooks {
                     "the receiver responded with status {} instead of 200",
                     response.status().as_u16()
                 );
-                return Err(FailureKind::BadStatus.because(text));
+                let kind = match response.status() {
+                    StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => FailureKind::Busy,
+                    _ => FailureKind::BadStatus,
+                };
+                return Err(kind.because(text));
             }
             verdict(response.body()).map_err(|text| FailureKind::BadResponse.because(text))
         })

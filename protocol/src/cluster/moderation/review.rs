@@ -14,7 +14,7 @@ pub const REASON_BYTES_MAX: usize = 200;
 
 /// Calls pre-send hooks.
 pub trait HookClient: fmt::Debug + Send + Sync + 'static {
-    /// Makes one call. The node drops the future at the hook's timeout.
+    /// Makes one call. The node drops the future when the call has timed out.
     fn call<'a>(
         &'a self,
         hook: &'a Hook,
@@ -88,10 +88,12 @@ pub enum FailureKind {
     Timeout,
     /// There was no connection, or it broke.
     Unreachable,
-    /// The status was not 200.
+    /// The status was not 200, 429 or 503.
     BadStatus,
     /// The response was malformed or too large, or its rewrite exceeded a limit.
     BadResponse,
+    /// The status was 429 or 503, with which a receiver sheds load.
+    Busy,
 }
 
 impl FailureKind {
