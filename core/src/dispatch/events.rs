@@ -198,6 +198,10 @@ mod tests {
             requests(&[old]).map(|request| Ok(Some(request)))
         );
         assert!(at(Level::THIRD, &[new]).iter().all(Result::is_err));
-        assert_eq!(at(Level::FOURTH, &[old, new]), [Ok(None), Ok(None)]);
+        assert_eq!(
+            at(Level::FOURTH, &[old, new]),
+            requests(&[old, new]).map(|request| Ok(Some(request)))
+        );
+        assert_eq!(at(Level::NEWEST, &[old, new]), [Ok(None), Ok(None)]);
     }
 }

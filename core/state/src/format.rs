@@ -72,7 +72,7 @@ macro_rules! records {
 
 stored! {
     // Commands get a version at every level: the log store raises the format of the data directory by it before it appends.
-    command::Command: FIRST 10, SECOND 11, THIRD 12, FOURTH 13;
+    command::Command: FIRST 10, SECOND 11, THIRD 12, FOURTH 13, FIFTH 14;
     outbox::Delivery: FIRST 4;
 }
 

@@ -16,10 +16,10 @@ use crate::model::code::Code;
 pub const FIRST_VERSION: u16 = 1;
 
 /// The version between two nodes of this build.
-pub const NEWEST_VERSION: u16 = 12;
+pub const NEWEST_VERSION: u16 = 13;
 
 /// The supported versions, newest first. Release `524a827` offers 10, 9 and 1.
-pub const VERSIONS: &[u16] = &[12, 11, 10, 9, FIRST_VERSION];
+pub const VERSIONS: &[u16] = &[13, 12, 11, 10, 9, FIRST_VERSION];
 
 /// The first version of nodes that support level 2.
 pub const SECOND_LEVEL_SINCE: u16 = 9;
@@ -29,6 +29,9 @@ const THIRD_LEVEL_SINCE: u16 = 11;
 
 /// The first version of nodes that support level 4.
 const FOURTH_LEVEL_SINCE: u16 = 12;
+
+/// The first version of nodes that support level 5.
+const FIFTH_LEVEL_SINCE: u16 = 13;
 
 /// The first version that encodes error codes by number.
 const CODES_SINCE: u16 = 9;
@@ -54,6 +57,7 @@ pub struct OlderNode;
 #[inline]
 pub fn level_of_wire(version: u16) -> Level {
     match version {
+        FIFTH_LEVEL_SINCE.. => Level::FIFTH,
         FOURTH_LEVEL_SINCE.. => Level::FOURTH,
         THIRD_LEVEL_SINCE.. => Level::THIRD,
         SECOND_LEVEL_SINCE.. => Level::SECOND,
@@ -187,7 +191,13 @@ mod tests {
         let admitted: Vec<&[u16]> = Level::all().map(versions_at).collect();
         assert_eq!(
             admitted,
-            [&[12, 11, 10, 9, 1][..], &[12, 11, 10, 9], &[12, 11], &[12]]
+            [
+                &[13, 12, 11, 10, 9, 1][..],
+                &[13, 12, 11, 10, 9],
+                &[13, 12, 11],
+                &[13, 12],
+                &[13]
+            ]
         );
         assert_eq!(
             (VERSIONS[0], level_of_wire(NEWEST_VERSION)),

@@ -17,10 +17,12 @@ impl Level {
     pub const SECOND: Self = Self(2);
     /// Release `c1c21dc`.
     pub const THIRD: Self = Self(3);
-    /// Not released yet.
+    /// Release `23fac94`.
     pub const FOURTH: Self = Self(4);
+    /// Not released yet.
+    pub const FIFTH: Self = Self(5);
     /// The highest level that this build supports.
-    pub const NEWEST: Self = Self::FOURTH;
+    pub const NEWEST: Self = Self::FIFTH;
 
     /// The level with this number, or `None` if this build does not support it.
     pub fn new(number: u16) -> Option<Self> {
@@ -168,7 +170,16 @@ mod tests {
     #[test]
     fn an_unsupported_level_is_none() {
         let known: Vec<Level> = (0..=9).filter_map(Level::new).collect();
-        assert_eq!(known, [Level::FIRST, Level::SECOND, Level::THIRD, Level::FOURTH]);
+        assert_eq!(
+            known,
+            [
+                Level::FIRST,
+                Level::SECOND,
+                Level::THIRD,
+                Level::FOURTH,
+                Level::FIFTH
+            ]
+        );
         assert!(Level::all().eq(known));
     }
 }

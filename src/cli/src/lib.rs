@@ -17,7 +17,7 @@ use throng_output::{log, tell, threads};
 use throng_server::{build, config, nodes};
 
 /// The start of `--version`: the release, and the newest wire version and cluster version that it supports.
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 12, level 4)");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 13, level 5)");
 
 /// The commit comes last, because released tools parse the text before it.
 static VERSION_AND_COMMIT: LazyLock<String> =

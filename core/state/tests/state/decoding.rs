@@ -177,7 +177,7 @@ fn a_command_of_another_version_or_plane_stops_the_replica() {
     bytes[0] = 1;
     assert_eq!(
         stopped(Plane::Management, &bytes),
-        DecodeError::Version { found: 1, known: 13 }.to_string()
+        DecodeError::Version { found: 1, known: 14 }.to_string()
     );
     assert_eq!(stopped(Plane::Management, &[]), DecodeError::Empty.to_string());
 }
