@@ -176,10 +176,13 @@ impl SearchCounters {
                 if page.missing == 0 { "complete" } else { "partial" }
             }
             Err(Refusal::NotLeader { .. }) => return,
-            Err(Refusal::Code {
-                code: Code::Unavailable | Code::Overloaded | Code::Internal | Code::StoreFailed,
-                ..
-            }) => "failed",
+            Err(
+                Refusal::Overloaded { .. }
+                | Refusal::Code {
+                    code: Code::Unavailable | Code::Overloaded | Code::Internal | Code::StoreFailed,
+                    ..
+                },
+            ) => "failed",
             Err(_) => "refused",
         };
         self.add(outcome, 1);
@@ -215,6 +218,7 @@ fn code(answer: &Answer) -> Labels {
         Ok(_) => "ok",
         Err(Refusal::NotLeader { .. }) => "not_leader",
         Err(Refusal::Code { code, .. }) => code.name(),
+        Err(Refusal::Overloaded { .. }) => Code::Overloaded.name(),
         Err(Refusal::GrantStale) => "grant_stale",
         Err(Refusal::NoAccess) => "no_access",
         Err(Refusal::RateLimited(_)) => Code::RateLimited.name(),

@@ -71,6 +71,12 @@ impl Refused {
         }
     }
 
+    /// Sets the time that the client waits before a retry, up to about a minute.
+    pub fn retry_after_ms(mut self, wait_ms: u32) -> Self {
+        self.retry_after_ms = u16::try_from(wait_ms).unwrap_or(u16::MAX);
+        self
+    }
+
     /// The frame for the client.
     pub fn into_error(self, request: RequestId) -> message::Error {
         let mut error = message::Error::new(request, self.code, self.text);

@@ -549,6 +549,14 @@ pub(crate) fn final_refusal(refusal: Refusal, maybe_done: bool) -> Refused {
     match refusal {
         Refusal::Code { text, .. } if maybe_done => Refused::unavailable(text),
         Refusal::Code { code, text } => Refused::new(code, text),
+        Refusal::Overloaded { text, retry_after_ms } => {
+            let code = if maybe_done {
+                Code::Unavailable
+            } else {
+                Code::Overloaded
+            };
+            Refused::new(code, text).retry_after_ms(retry_after_ms)
+        }
         _ if maybe_done => Refused::unavailable("an earlier attempt may have been executed"),
         Refusal::RateLimited(limited) => Refused::rate_limited(*limited),
         Refusal::NoAccess => Refused::no_access(),

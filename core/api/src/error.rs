@@ -41,7 +41,7 @@ pub struct ErrorDetail {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = String, required = false, example = "message"))]
     pub kind: Option<&'static str>,
-    /// With `rate_limited`: the milliseconds to wait before a retry, including jitter.
+    /// With `rate_limited`, and with `overloaded` if the node has an estimate: the milliseconds to wait before a retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = u32, required = false, example = 250))]
     pub retry_after_ms: Option<u32>,
@@ -60,8 +60,8 @@ pub struct ApiError {
     status: StatusCode,
     code: Code,
     text: String,
-    /// The exceeded rate limit, and the wait in milliseconds.
-    limit: Option<(Exceeded, u32)>,
+    limit: Option<Exceeded>,
+    retry_after_ms: Option<u32>,
     field: Option<String>,
     head: Option<Seq>,
 }
@@ -77,6 +77,7 @@ impl ApiError {
             code,
             text: text.into(),
             limit: None,
+            retry_after_ms: None,
             field: None,
             head: None,
         }
@@ -185,8 +186,13 @@ impl From<Refusal> for ApiError {
         match refusal {
             Refusal::Code { code, text } => Self::new(code, text),
             Refusal::RateLimited(limited) => Self {
-                limit: Some((limited.exceeded(), limited.retry_after_ms(rand::random()))),
+                limit: Some(limited.exceeded()),
+                retry_after_ms: Some(limited.retry_after_ms(rand::random())),
                 ..Self::new(Code::RateLimited, limited.to_string())
+            },
+            Refusal::Overloaded { text, retry_after_ms } => Self {
+                retry_after_ms: (retry_after_ms > 0).then_some(retry_after_ms),
+                ..Self::new(Code::Overloaded, text)
             },
             Refusal::NotLeader { .. } => Self::new(Code::Unavailable, "no leader could be reached in time"),
             Refusal::GrantStale => Self::new(Code::Unavailable, "the user's rights are changing"),
@@ -236,9 +242,9 @@ impl From<ApiError> for ErrorDetail {
             name: code.name().to_owned(),
             text: error.text,
             retryable: code.class() != Class::Fatal,
-            scope: limit.map(|(exceeded, _)| exceeded.scope.name()),
-            kind: limit.map(|(exceeded, _)| exceeded.kind.name()),
-            retry_after_ms: limit.map(|(_, wait_ms)| wait_ms),
+            scope: limit.map(|exceeded| exceeded.scope.name()),
+            kind: limit.map(|exceeded| exceeded.kind.name()),
+            retry_after_ms: error.retry_after_ms,
             fields: Vec::from_iter(error.field),
             head: error.head.map(|head| head.0),
         }
@@ -269,6 +275,16 @@ impl IntoResponse for ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_overload_passes_its_delay_on() {
+        for (retry_after_ms, seconds) in [(0, RETRY_AFTER_S), (4_200, 5)] {
+            let text = String::new();
+            let response = ApiError::from(Refusal::Overloaded { text, retry_after_ms }).into_response();
+            assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
+            assert_eq!(response.headers()[header::RETRY_AFTER], seconds.to_string());
+        }
+    }
 
     #[test]
     fn every_code_maps_to_an_error_status_that_matches_its_class() {

@@ -182,7 +182,9 @@ async fn shard_mentions(
         Ok(Reply::Mentions(page)) => Ok((shard, Some(page))),
         Ok(other) => Err(unexpected(&other)),
         // A stale grant counts as a missing shard: the next request fetches a fresh one.
-        Err(Refusal::GrantStale | Refusal::NotLeader { .. }) => Ok((shard, None)),
+        Err(Refusal::GrantStale | Refusal::NotLeader { .. } | Refusal::Overloaded { .. }) => {
+            Ok((shard, None))
+        }
         Err(Refusal::Code { code, .. }) if code.class() == Class::Retryable => Ok((shard, None)),
         Err(refusal) => Err(refusal.into()),
     }

@@ -56,7 +56,7 @@ pub(crate) fn unexpected() -> Refusal {
 /// A refusal, for operators.
 pub(crate) fn describe(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::Code { text, .. } => text.clone(),
+        Refusal::Code { text, .. } | Refusal::Overloaded { text, .. } => text.clone(),
         Refusal::NotLeader { .. } => "the shard has no leader".to_owned(),
         Refusal::RateLimited(limited) => limited.to_string(),
         Refusal::GrantStale | Refusal::NoAccess => format!("{refusal:?}"),

@@ -62,6 +62,7 @@ impl Outcome {
         match refusal {
             Refusal::NotLeader { .. }
             | Refusal::GrantStale
+            | Refusal::Overloaded { .. }
             | Refusal::Code {
                 code: Code::Overloaded,
                 ..

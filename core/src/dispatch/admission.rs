@@ -145,6 +145,7 @@ async fn admit_and_commit(
         Err(
             Refusal::NotLeader { .. }
             | Refusal::GrantStale
+            | Refusal::Overloaded { .. }
             | Refusal::Code {
                 code: Code::Overloaded,
                 ..

@@ -139,7 +139,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         );
         let answer = match attempt.await {
             Ok(answer) => answer,
-            Err(_) if is_rushed && matches!(last, Refusal::Code { .. }) => break,
+            Err(_) if is_rushed && matches!(last, Refusal::Code { .. } | Refusal::Overloaded { .. }) => break,
             Err(_) => Err(timed_out(ctx, node)),
         };
         match answer {
@@ -162,6 +162,10 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                 if code.class() != Class::Retryable {
                     return Err(last);
                 }
+                sleep(CALL_RETRY_PAUSE).await;
+            }
+            Err(overloaded @ Refusal::Overloaded { .. }) => {
+                last = overloaded;
                 sleep(CALL_RETRY_PAUSE).await;
             }
             // `rate_limited` promises that the request had no effect.

@@ -217,7 +217,7 @@ fn accepted(route: Route, number: u64, count: usize, answer: Answer) -> usize {
             tracing::error!(%source, %target, ?other, "unexpected reply to an outbox record");
         }
         Err(_) if planted!("outbox_acked_early") => return count,
-        Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_)) => {}
+        Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_) | Refusal::Overloaded { .. }) => {}
         Err(Refusal::GrantStale | Refusal::NoAccess) => {
             tracing::error!(%source, %target, "an outbox record was refused with a grant error");
         }

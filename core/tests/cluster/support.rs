@@ -382,6 +382,7 @@ impl TestPeer {
     pub async fn ask(&self, request: &Request) -> Result<Reply, Code> {
         self.ask_leader(request).await.map_err(|refusal| match refusal {
             Refusal::Code { code, .. } => code,
+            Refusal::Overloaded { .. } => Code::Overloaded,
             refusal => panic!("{request:?} was answered {refusal:?}"),
         })
     }
@@ -405,7 +406,12 @@ impl TestPeer {
                     assert!(Instant::now() < deadline, "{text}");
                     (index + 1) % self.nodes.len()
                 }
-                Some(Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_)))) => {
+                Some(Err(
+                    other @ (Refusal::GrantStale
+                    | Refusal::NoAccess
+                    | Refusal::RateLimited(_)
+                    | Refusal::Overloaded { .. }),
+                )) => {
                     return Err(other);
                 }
                 Some(Err(Refusal::NotLeader { leader: Some(leader) })) => {

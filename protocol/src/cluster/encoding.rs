@@ -46,6 +46,7 @@ pub use serde_with::{As, Same};
 #[doc(hidden)]
 pub use serde_with::{DeserializeAs, SerializeAs};
 pub use since::Since;
+pub(crate) use since::with_fallback;
 
 /// Encodes `value` after `prefix`, with the fields that exist at `level`.
 pub fn encode<T: Serialize + ?Sized>(prefix: &[u8], value: &T, level: Level) -> Bytes {

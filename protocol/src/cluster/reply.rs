@@ -1,7 +1,7 @@
 //! Replies and refusals: the responses to cluster requests.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     AccessAnswer, ApiKey, AppKey, Arrival, ChannelInfo, Counted, Grant, GroupInfo, GroupNews, LeadersStatus,
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::cluster::encoding::{self, As};
 use crate::cluster::placement::ClusterMap;
+use crate::model::Level;
 use crate::model::block::BlockVersions;
 use crate::model::code::Code;
 use crate::model::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
@@ -17,6 +18,7 @@ use crate::model::rate_limit::Limited;
 
 /// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum Refusal {
     /// This node does not lead the shard. Retry at `leader`, or later if there is none.
     NotLeader {
@@ -37,6 +39,49 @@ pub enum Refusal {
     NoAccess,
     /// A rate limit is exceeded, and this attempt had no effect. Older wire versions carry it as [`Code::RateLimited`].
     RateLimited(Box<Limited>),
+    /// The request was shed, and this attempt had no effect. Wire versions below 13 carry it as [`Code::Overloaded`], without the delay.
+    Overloaded {
+        /// A human-readable description.
+        text: String,
+        /// The time to wait before a retry; 0 if there is no estimate.
+        retry_after_ms: u32,
+    },
+}
+
+impl Refusal {
+    /// Whether the request was shed, with or without a delay for its retry.
+    #[doc(hidden)]
+    pub fn is_overloaded(&self) -> bool {
+        matches!(
+            self,
+            Self::Overloaded { .. }
+                | Self::Code {
+                    code: Code::Overloaded,
+                    ..
+                }
+        )
+    }
+}
+
+// `remote = "Self"` turns the derived implementations into inherent functions, which these two call.
+impl Serialize for Refusal {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Derived<'a>(#[serde(with = "Refusal")] &'a Refusal);
+
+        let Self::Overloaded { text, .. } = self else {
+            return Self::serialize(self, to);
+        };
+        let (code, text) = (Code::Overloaded, text.clone());
+        let older = Self::Code { code, text };
+        encoding::with_fallback(Level::FIFTH, Derived(self), Derived(&older)).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Refusal {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Self::deserialize(from)
+    }
 }
 
 /// The answer to a [`Request`](super::Request).

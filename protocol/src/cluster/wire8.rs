@@ -58,6 +58,10 @@ impl From<&reply::Refusal> for Refusal {
                 place: place(*code),
                 text: text.clone(),
             },
+            reply::Refusal::Overloaded { text, .. } => Self::Code {
+                place: place(Code::Overloaded),
+                text: text.clone(),
+            },
             reply::Refusal::GrantStale => Self::GrantStale,
             reply::Refusal::NoAccess => Self::NoAccess,
             reply::Refusal::RateLimited(limited) => Self::Code {

@@ -11,6 +11,37 @@ use throng_protocol::rate_limit::Subject;
 use super::sample::Samples;
 use super::values::*;
 
+fn overloaded() -> Refusal {
+    Refusal::Overloaded {
+        text: "busy".to_owned(),
+        retry_after_ms: 300,
+    }
+}
+
+#[test]
+fn older_wires_carry_an_overload_as_its_code_wherever_it_is_nested() {
+    use throng_protocol::cluster::{FeedEvent, VERSIONS, encode_answer};
+
+    let (code, text) = (throng_protocol::code::Code::Overloaded, "busy".to_owned());
+    let older = Refusal::Code { code, text };
+    for &version in VERSIONS {
+        let encodings = |refusal: Refusal| {
+            [
+                encode_answer(&Err(refusal.clone()), version),
+                encode_answer(&Ok(Reply::Pages(vec![Err(refusal.clone())])), version),
+                FeedEvent::Refused {
+                    channel: CHANNEL,
+                    refusal,
+                }
+                .encode(version),
+            ]
+        };
+        for (new, old) in encodings(overloaded()).into_iter().zip(encodings(older.clone())) {
+            assert_eq!(new == old, version < 13, "wire {version}");
+        }
+    }
+}
+
 pub fn add(samples: &mut Samples) {
     let refusals = vec![
         Refusal::NotLeader {
@@ -20,6 +51,7 @@ pub fn add(samples: &mut Samples) {
         Refusal::GrantStale,
         Refusal::NoAccess,
         super::rate_limits::rate_limited(Subject::App),
+        overloaded(),
     ];
     samples.answers(refusals, Err);
     let replies = [

@@ -414,6 +414,7 @@ impl Admin {
                         }
                         (answered, last) = (true, text);
                     }
+                    Ok(Err(Refusal::Overloaded { text, .. })) => (answered, last) = (true, text),
                     Ok(Err(Refusal::RateLimited(limited))) => (answered, last) = (true, limited.to_string()),
                     Ok(Err(Refusal::GrantStale | Refusal::NoAccess)) => {
                         "a node rejected a grant, but the request had none".clone_into(&mut last);

@@ -215,7 +215,9 @@ async fn raise_format(cluster: &Cluster, node: NodeId, level: Level) -> Result<(
     let level = level.number();
     match send(cluster, node, UpgradeRequest::Hold { level }).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
-        Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
+        Ok(Err(Refusal::Code { text, .. } | Refusal::Overloaded { text, .. })) => {
+            Err(format!("core node {node}: {text}"))
+        }
         Ok(other) => Err(format!("unexpected reply from core node {node}: {other:?}")),
         Err(error) => Err(format!("core node {node} cannot be reached: {error}")),
     }

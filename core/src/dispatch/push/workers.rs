@@ -74,7 +74,7 @@ async fn ask_leader(ctx: &Context, shard: ShardId, app: Option<AppId>) -> Worker
     let request = PushRequest::WorkerStatus { shard, app }.into();
     let reason = match forward::call(ctx, shard, &request).await {
         Ok(reply) => return single(shard, reply),
-        Err(Refusal::Code { text, .. }) => text,
+        Err(Refusal::Code { text, .. } | Refusal::Overloaded { text, .. }) => text,
         Err(_) => "the shard has no leader".to_owned(),
     };
     without_providers(shard, WorkerState::Unreachable(reason))

@@ -82,7 +82,7 @@ enum Failure {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         Self::Shard(match refusal {
-            Refusal::Code { text, .. } => text,
+            Refusal::Code { text, .. } | Refusal::Overloaded { text, .. } => text,
             _ => "this node no longer leads it".to_owned(),
         })
     }

@@ -187,6 +187,7 @@ pub fn finish_upgrade() -> Request {
 pub fn code_of(refusal: Refusal) -> Code {
     match refusal {
         Refusal::Code { code, .. } => code,
+        Refusal::Overloaded { .. } => Code::Overloaded,
         other => panic!("{other:?}"),
     }
 }

@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 
 use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeTupleStruct as _;
-use serde::{Deserializer, Serializer};
+use serde::{Deserializer, Serialize, Serializer};
 
 use super::{DeserializeAs, Read, Same, SerializeAs, written};
 use crate::model::Level;
@@ -16,10 +16,33 @@ use crate::model::Level;
 /// The reserved name. It is no Rust identifier, so no derived type has it.
 const MARKER: &str = "$since";
 
-/// Whether a tuple struct is a [`Since`] field that does not exist at `level`.
+/// The reserved name of a value that is written only below its level.
+const FALLBACK_MARKER: &str = "$before";
+
+/// Whether a tuple struct is a marked value that does not exist at `level`.
 #[inline]
 pub(super) fn is_absent(name: &str, since: usize, level: Level) -> bool {
-    name == MARKER && since > usize::from(level.number())
+    let is_older = since > usize::from(level.number());
+    (name == MARKER && is_older) || (name == FALLBACK_MARKER && !is_older)
+}
+
+/// Serializes as `value` from level `since` on, and as `fallback` below it. This replaces a new variant wherever its enum is nested.
+pub(crate) fn with_fallback(since: Level, value: impl Serialize, fallback: impl Serialize) -> impl Serialize {
+    (
+        Marked(MARKER, since, value),
+        Marked(FALLBACK_MARKER, since, fallback),
+    )
+}
+
+struct Marked<T>(&'static str, Level, T);
+
+impl<T: Serialize> Serialize for Marked<T> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let Self(marker, level, value) = self;
+        let mut field = to.serialize_tuple_struct(marker, level.number().into())?;
+        field.serialize_field(value)?;
+        field.end()
+    }
 }
 
 /// Marks a field that is encoded from level `LEVEL` on: `#[serde(with = "Since::<3>")]`.

@@ -41,7 +41,7 @@ impl Admin {
         match self.ask_node(node.id, &addr, &request, ANSWER_TIMEOUT).await {
             Ok(Ok(Reply::Digest(reply))) => Ok(reply),
             Ok(Ok(other)) => Err(unexpected_reply(&other).what),
-            Ok(Err(Refusal::Code { text, .. })) => Err(text),
+            Ok(Err(Refusal::Code { text, .. } | Refusal::Overloaded { text, .. })) => Err(text),
             Ok(Err(_)) => Err("the replica is not running".to_owned()),
             Err(Silence::Untrusted(why)) => Err(why),
             Err(Silence::Stranger(why)) => Err(format!("it {why}")),

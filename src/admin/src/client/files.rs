@@ -42,7 +42,7 @@ impl Admin {
                         return problems;
                     }
                 }
-                Ok(Err(Refusal::Code { text, .. })) => why = text,
+                Ok(Err(Refusal::Code { text, .. } | Refusal::Overloaded { text, .. })) => why = text,
                 _ => {}
             }
         }

@@ -48,6 +48,7 @@ impl Admin {
         {
             match self.ask_node(node, addr, &request, REQUEST_TIMEOUT).await {
                 Ok(Ok(_)) => return Ok(()),
+                Ok(Err(Refusal::Overloaded { text, .. })) => why = text,
                 Ok(Err(Refusal::Code { code, text })) => {
                     why = text;
                     if code.class() == Class::Fatal {

@@ -96,7 +96,8 @@ impl Admin {
                     surveys.push(versions);
                 }
                 Ok(Ok(other)) => return Err(unexpected_reply(&other)),
-                Ok(Err(Refusal::Code { text, .. })) | Err(Silence::Untrusted(text)) => last = text,
+                Ok(Err(Refusal::Code { text, .. } | Refusal::Overloaded { text, .. }))
+                | Err(Silence::Untrusted(text)) => last = text,
                 Ok(Err(_)) | Err(Silence::NoAnswer) => {}
                 Err(Silence::Older) => older += 1,
                 Err(Silence::Stranger(why)) => last = format!("a core node {why}"),

@@ -81,6 +81,12 @@ impl BackEnd {
                         unknown: code.class() != Class::Fatal || code == Code::Internal,
                     });
                 }
+                Err(Failed::Refused(Refusal::Overloaded { .. })) => {
+                    return Err(Answer::Refused {
+                        code: Code::Overloaded.number(),
+                        unknown: true,
+                    });
+                }
                 Err(Failed::Refused(Refusal::NotLeader { leader })) => leader,
                 Err(
                     Failed::Refused(Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_))
