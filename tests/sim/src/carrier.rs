@@ -86,10 +86,15 @@ impl Role {
 /// A client's keep-alive interval. It is short so that clients detect an edge's restart within a run of a few seconds.
 const CLIENT_PROBE: Duration = Duration::from_millis(500);
 
-/// Intercepts the traffic of the connections that a carrier opens.
+/// Intercepts the traffic of a carrier's connections.
 pub trait Tap: fmt::Debug + Send + Sync {
     /// The stream that the endpoint gets in place of a two-way stream that it has opened.
     fn wrap(self: Arc<Self>, stream: BiStream) -> BiStream {
+        stream
+    }
+
+    /// The stream that the endpoint gets in place of a two-way stream of its peer.
+    fn wrap_accepted(self: Arc<Self>, stream: BiStream) -> BiStream {
         stream
     }
 
@@ -123,7 +128,7 @@ impl SimCarrier {
         Ok(Self { place, role, tap })
     }
 
-    /// Installs a tap on the outgoing connections.
+    /// Installs a tap on all its connections.
     #[must_use]
     pub fn tapped(self, tap: Arc<dyn Tap>) -> Self {
         let tap = Some(tap);
@@ -146,8 +151,8 @@ impl Carrier for SimCarrier {
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>> {
         Box::pin(async move {
             let knock = self.place.accept().await?;
-            let role = self.role;
-            Some(Box::new(SimIncoming { knock, role }) as Box<dyn Incoming>)
+            let (role, tap) = (self.role, self.tap.clone());
+            Some(Box::new(SimIncoming { knock, role, tap }) as Box<dyn Incoming>)
         })
     }
 
@@ -177,6 +182,7 @@ impl Carrier for SimCarrier {
 struct SimIncoming {
     knock: Knock,
     role: Role,
+    tap: Option<Arc<dyn Tap>>,
 }
 
 impl Incoming for SimIncoming {
@@ -190,9 +196,9 @@ impl Incoming for SimIncoming {
     }
 
     fn accept(self: Box<Self>) -> Option<BoxFuture<'static, Result<Established, LinkClosed>>> {
-        let Self { knock, role } = *self;
+        let Self { knock, role, tap } = *self;
         Some(Box::pin(async move {
-            Ok(established(knock.welcome().await?, role, None))
+            Ok(established(knock.welcome().await?, role, tap))
         }))
     }
 
@@ -248,7 +254,13 @@ impl Link for SimLink {
     }
 
     fn accept_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
-        Box::pin(async move { Ok(self.halves(self.0.accept(false).await?)) })
+        Box::pin(async move {
+            let stream = self.halves(self.0.accept(false).await?);
+            Ok(match self.1.clone() {
+                Some(tap) => tap.wrap_accepted(stream),
+                None => stream,
+            })
+        })
     }
 
     fn open_uni(&self) -> BoxFuture<'_, Result<Box<dyn SendHalf>, LinkClosed>> {

@@ -26,7 +26,7 @@ const LISTS_EVERY: u64 = 10;
 const HOT_EVERY: u64 = 3;
 /// The scenario `inbox` runs in one block out of this many.
 const INBOX_EVERY: u64 = 3;
-/// The scenarios `import`, `scale_out` and `shard_loss` run in one block out of this many.
+/// The scenarios `import`, `peak`, `scale_out` and `shard_loss` run in one block out of this many.
 const SCALE_OUT_EVERY: u64 = 5;
 /// The scenarios `planes` and `grant_expiry` run in one block out of this many.
 const PLANES_EVERY: u64 = 6;
@@ -60,7 +60,7 @@ struct Args {
     /// Prints the whole history, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, bans, events, hot, import, inbox, lists, mixed_ages, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, bans, events, hot, import, inbox, lists, mixed_ages, notifications, peak, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -230,6 +230,10 @@ fn checked(seed: u64) -> Report {
         (19, _) => Some(scenario::mixed_ages::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),
         (3, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::GRANT_EXPIRY),
+        // The position shifts, because the seed modulo 4 selects the variant.
+        (place, block) if place == 1 + block % 4 && (block + 1).is_multiple_of(SCALE_OUT_EVERY) => {
+            Some(scenario::peak::SCENARIO)
+        }
         _ => None,
     };
     if let Some(scenario) = scenario.filter(|_| report.passed()) {

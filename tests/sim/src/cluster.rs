@@ -25,6 +25,7 @@ use throng_transport::cluster::node_name;
 use throng_transport::{ClusterEndpoint, Limits, ServerEndpoint};
 
 use crate::carrier::{Role, SimCarrier};
+use crate::cpu::Cpu;
 use crate::host::Host;
 use crate::net::{Network, Us};
 
@@ -76,6 +77,7 @@ pub struct Core {
     pub host: Host,
     /// Survives crashes.
     pub disk: SimDisk,
+    pub(crate) cpu: Arc<Cpu>,
     /// The number of times that its disk has been replaced.
     pub lost: u8,
     /// Whether its disk is a restored snapshot.
@@ -146,6 +148,7 @@ impl Core {
             id,
             host: Host::new(net),
             disk: SimDisk::new(seed.wrapping_mul(31).wrapping_add(u64::from(id))),
+            cpu: Arc::default(),
             lost: 0,
             is_restored: false,
             has_declared_stale: false,
@@ -197,7 +200,8 @@ impl Core {
         let (net, host, disk, id) = (net.clone(), self.host.id, self.disk.clone(), self.id);
         // The previous process died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
-        let slot = Arc::clone(&self.node);
+        self.cpu.reset();
+        let (slot, cpu) = (Arc::clone(&self.node), Arc::clone(&self.cpu));
         let (config, guest, sweep_every) = (self.config.clone(), self.guest.clone(), self.sweep_every);
         let mut settings = config.settings();
         settings.zone = self.zone.clone();
@@ -212,7 +216,7 @@ impl Core {
             let peer = PeerId::Core(NodeId(id.into()));
             let names = vec![node_name(peer, CLUSTER)];
             let carrier = SimCarrier::bind(&net, host, Some(CORE_PORT), Role::Cluster, names);
-            let started = match carrier {
+            let started = match carrier.map(|carrier| carrier.tapped(cpu)) {
                 Ok(carrier) => {
                     let bounds = Bounds {
                         short_retentions: true,

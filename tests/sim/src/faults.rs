@@ -47,6 +47,11 @@ const FAR_JITTER: std::ops::RangeInclusive<Us> = 0..=30_000;
 /// The extra packet loss to and from the far region, in parts per million.
 const FAR_LOST_PPM: std::ops::RangeInclusive<u32> = 0..=20_000;
 
+/// The share of seeds whose core nodes have a finite service rate.
+const THROTTLED_SEEDS: f64 = 0.25;
+/// Such a node's time per request, in milliseconds.
+const SERVICE_MS: std::ops::RangeInclusive<u64> = 1..=8;
+
 /// The fault schedule of a run.
 #[derive(Debug)]
 pub struct Faults {
@@ -124,6 +129,18 @@ impl Faults {
             lost_ppm: random.random_range(FAR_LOST_PPM),
         };
         simulation.net.set(|net| net.far = Some(far));
+    }
+
+    /// In some seeds, gives each core node a finite service rate for the rest of the run.
+    pub(crate) fn throttle(seed: u64, simulation: &Simulation) {
+        let mut random = rng::stream(seed, "throttle");
+        if random.random_bool(THROTTLED_SEEDS) {
+            for core in &simulation.cores {
+                let service_ms = random.random_range(SERVICE_MS);
+                core.cpu.set_service_ms(service_ms);
+                simulation.record(Where::Core(core.id), What::Throttled { service_ms });
+            }
+        }
     }
 
     /// Starts and ends the faults that are due.

@@ -517,6 +517,10 @@ pub enum What {
         /// The minimum one-way delay.
         ms: u64,
     },
+    /// A core node needs this time for each request from now on.
+    Throttled {
+        service_ms: u64,
+    },
     /// The cluster version was raised.
     Raised,
     /// All partitions have healed.

@@ -16,6 +16,7 @@ pub mod changes;
 pub mod cli;
 pub mod clients;
 pub mod cluster;
+mod cpu;
 pub mod dumps;
 pub mod entropy;
 pub mod exchange;

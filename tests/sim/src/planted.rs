@@ -97,6 +97,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("recall_keeps_body", "changes_shown"),
     mistake("reference_lost_by_new_leader", "inbox"),
     mistake("replica_deleted_early", "scale_out"),
+    mistake("resend_on_timeout", "peak"),
     mistake("resume_off_by_one", "no_hole"),
     mistake("retry_under_new_key", "nothing_invented"),
     drilled("return_reads_absence", "fence_reads", "rights"),

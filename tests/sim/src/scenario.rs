@@ -21,6 +21,7 @@ pub(crate) mod lists;
 pub(crate) mod mixed_ages;
 mod noisy_neighbour;
 pub(crate) mod notifications;
+pub(crate) mod peak;
 pub(crate) mod planes;
 pub(crate) mod push;
 mod push_limits;
@@ -30,7 +31,7 @@ pub(crate) mod shard_loss;
 mod slow_mode;
 mod testbed;
 
-/// The default disk bandwidth for Raft logs. CPU time is free in the simulation, so this is the resource that requests compete for.
+/// The default disk bandwidth for Raft logs. Unless a scenario limits the service rate, this is the resource that requests compete for.
 pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 
 const ALL: &[Scenario] = &[
@@ -44,6 +45,7 @@ const ALL: &[Scenario] = &[
     mixed_ages::SCENARIO,
     noisy_neighbour::SCENARIO,
     notifications::SCENARIO,
+    peak::SCENARIO,
     planes::SCENARIO,
     planes::GRANT_EXPIRY,
     push::SCENARIO,

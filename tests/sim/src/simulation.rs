@@ -148,6 +148,7 @@ impl Simulation {
             let ms = far.delay / 1_000;
             self.record(Where::World, What::Far { side, ms });
         }
+        Faults::throttle(self.seed, &self);
         for place in 0..self.devices.len() {
             self.start_device(place);
         }
@@ -368,25 +369,28 @@ impl Simulation {
         }
     }
 
-    fn unsettled(&self) -> Option<String> {
+    /// Describes a core node or an edge that is not ready.
+    pub(crate) fn unready(&self) -> Option<String> {
         let cores = self.cores.iter();
         let mut unready =
             cores.filter_map(|core| core.unready().map(|reason| format!("core {}: {reason}", core.id)));
         let edges = self.edges.iter();
         let mut edges =
             edges.filter_map(|edge| edge.unready().map(|reason| format!("edge {}: {reason}", edge.id)));
+        unready.next().or_else(|| edges.next())
+    }
+
+    fn unsettled(&self) -> Option<String> {
         let exchanged = self.exchange.as_ref().map(|exchange| exchange.place);
         let exchanged =
             exchanged.map(|place| format!("core {} is still being replaced", self.cores[place].id));
-        unready
-            .next()
+        self.unready()
             .or(exchanged)
             .or_else(|| {
                 self.rollout
                     .as_ref()
                     .map(|_| "a core node lacks the rate limits".to_owned())
             })
-            .or_else(|| edges.next())
             .or_else(|| self.recorder.settled().err().filter(|_| !self.devices.is_empty()))
             .or_else(|| self.lagging())
     }

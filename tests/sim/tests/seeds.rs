@@ -48,6 +48,11 @@ fn a_flood_of_one_app_neither_starves_another_nor_gets_it_refused() {
 }
 
 #[test]
+fn goodput_holds_in_a_peak_and_the_backlog_drains_afterwards() {
+    passes("peak");
+}
+
+#[test]
 fn limits_that_span_nodes_stay_within_their_error_bound() {
     passes("error_bound");
 }

@@ -12,10 +12,10 @@ use throng_protocol::placement::{ClusterMap, DataPlane, PlacementKey, Plane};
 
 use super::Options;
 use super::kit::{SDK_DEADLINE, SECOND, Stage, extend};
-use crate::cluster::{CORES, Core, Edge};
+use crate::cluster::CORES;
 use crate::history::User;
 use crate::net::Us;
-use crate::simulation::WINDOW;
+use crate::simulation::{Outcome, WINDOW};
 use crate::{token, world};
 
 /// The longest that one step of a script may take.
@@ -69,12 +69,13 @@ impl Testbed {
 
     /// Waits until all nodes are ready.
     pub fn await_ready(&mut self) -> Result<()> {
-        let ready = self.run_until(WINDOW, &mut |stage| {
-            let cores = stage.cores.iter().map(Core::unready);
-            let mut all = cores.chain(stage.edges.iter().map(Edge::unready));
-            all.all(|reason| reason.is_none())
-        });
+        let ready = self.run_until(WINDOW, &mut |stage| stage.unready().is_none());
         ready.context("the cluster does not become ready")
+    }
+
+    /// Stops all hosts and reads the disks.
+    pub fn finish(self) -> Outcome {
+        self.stage.finish()
     }
 
     pub fn message_shards(&self) -> Vec<ShardId> {
