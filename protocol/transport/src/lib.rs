@@ -58,6 +58,9 @@ mod networks;
 #[cfg(feature = "server")]
 mod origins;
 #[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod os_limits;
+#[cfg(feature = "server")]
 pub mod pool;
 mod quic;
 #[cfg(feature = "server")]

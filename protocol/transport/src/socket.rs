@@ -15,7 +15,7 @@ use crate::settings::RESET_INTERVAL;
 
 /// The kernel buffer per socket and direction, which absorbs the burst of a whole fan-out. Linux
 /// caps it at `net.core.rmem_max` and `wmem_max`.
-const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
+pub(crate) const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
 /// The smallest buffer worth requesting; below it the system's default stays.
 const SOCKET_BUFFER_MIN: usize = 256 * 1024;
 /// The length of a connection id: enough to make random collisions negligible.
@@ -52,13 +52,17 @@ fn open(addr: SocketAddr, shared: bool) -> io::Result<UdpSocket> {
     if addr.is_ipv6() {
         socket.set_only_v6(!addr.ip().is_unspecified())?;
     }
-    grow_buffer(|bytes| socket.set_recv_buffer_size(bytes));
-    grow_buffer(|bytes| socket.set_send_buffer_size(bytes));
+    grow_buffers(&socket);
     if shared {
         socket.set_reuse_port(true)?;
     }
     socket.bind(&addr.into())?;
     Ok(socket.into())
+}
+
+pub(crate) fn grow_buffers(socket: &Socket) {
+    grow_buffer(|bytes| socket.set_recv_buffer_size(bytes));
+    grow_buffer(|bytes| socket.set_send_buffer_size(bytes));
 }
 
 /// Sets the largest buffer that the system accepts: macOS and iOS can refuse a size above `kern.ipc.maxsockbuf`, where Linux

@@ -174,7 +174,7 @@ impl TcpPort {
 
     /// Accepts the next TCP connection; the caller finishes its TLS handshake separately. Cancel-safe.
     pub async fn accept(&self) -> io::Result<TcpHandshake> {
-        let (stream, from) = self.listener.accept().await?;
+        let (stream, from) = crate::os_limits::accept(&self.listener).await?;
         Ok(TcpHandshake {
             stream,
             from,

@@ -27,7 +27,7 @@ use throng_output::tell;
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_server_api::moderation::hook_client;
-use throng_transport::WORKERS_MAX;
+use throng_transport::{WORKERS_MAX, os_limits};
 use tokio::time::Instant;
 
 pub use self::check::CheckArgs;
@@ -120,6 +120,7 @@ impl NodeArgs {
 
 /// Runs a core node.
 pub fn core(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    os_limits::prepare();
     Box::pin(core_with_restarts(args))
 }
 
@@ -271,6 +272,7 @@ async fn start_core(
 
 /// Runs an edge.
 pub fn gateway(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    os_limits::prepare();
     Box::pin(run_gateway(args))
 }
 
