@@ -31,11 +31,16 @@ use crate::origins::Origins;
 use crate::server::{Admitted, HandshakeError};
 use crate::socket::BindError;
 use crate::tcp::{TcpRenewal, TcpTls};
-use crate::web_socket_link::{self, Side, Stream, WebSocketLink};
+use crate::web_socket_link::{self, Outbox, Side, Stream, WebSocketLink};
 use throng_protocol::code::Code;
 
 /// The WebSocket subprotocol name.
 pub const SUBPROTOCOL: &str = web_socket_link::SUBPROTOCOL;
+
+/// The unsent bytes that the kernel accepts per connection. By default it takes megabytes for a stalled reader, which count towards
+/// the cgroup's limit but not towards the edge's memory budget. Bytes in flight are not limited.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 16 * 1_024;
 
 /// A TCP port for WebSockets.
 #[derive(Debug)]
@@ -96,7 +101,10 @@ pub struct WebSocketListener {
 impl WebSocketListener {
     /// Accepts the next TCP connection; the caller finishes its handshake separately. Cancel-safe.
     pub async fn accept(&self) -> io::Result<WebSocketHandshake> {
-        let (stream, from) = self.listener.accept().await?;
+        let (stream, from) = crate::os_limits::accept(&self.listener).await?;
+        // A kernel without the option only buffers more.
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let tls = self.tls.as_ref().map(TcpRenewal::now);
         Ok(WebSocketHandshake {
             stream,
@@ -154,12 +162,15 @@ async fn upgrade(
         origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
         select_subprotocol(headers.get("sec-websocket-protocol"), response)
     };
+    let outbox = Outbox::default();
+    let stream = outbox.attach(stream);
     let socket = accept_hdr_async_with_config(stream, on_request, Some(web_socket_link::config())).await;
     let link = WebSocketLink::new(
         socket.map_err(|error| http(&error))?,
         from,
         Side::Edge {
             _open: admitted.link(),
+            outbox,
         },
     );
     if origins.allow(origin.as_deref()) {

@@ -1,6 +1,8 @@
 //! A WebSocket as a [`Link`], on either side. Each binary message is one protocol frame.
 
 mod frames;
+#[cfg(feature = "server")]
+mod outbox;
 mod queue;
 
 use std::future::pending;
@@ -23,6 +25,8 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use self::frames::Frames;
+#[cfg(feature = "server")]
+pub(crate) use self::outbox::Outbox;
 use self::queue::{Priority, Queue};
 use crate::link::{
     BiStream, DatagramError, Link, LinkClosed, LinkKind, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
@@ -70,7 +74,10 @@ pub(crate) enum Side {
     /// With the count of bytes that its socket has received.
     Client(Arc<AtomicU64>),
     #[cfg(feature = "server")]
-    Edge { _open: crate::server::OpenLink },
+    Edge {
+        _open: crate::server::OpenLink,
+        outbox: Outbox,
+    },
 }
 
 /// State shared by the link, its sending halves and its IO task.
@@ -221,8 +228,17 @@ async fn write_frames(shared: &Shared, out: &mut (impl SinkExt<Message, Error = 
             }
         }
         let written = async {
-            for frame in batch {
-                out.feed(Message::Binary(frame)).await?;
+            match &shared.side {
+                Side::Client(_) => {
+                    for frame in batch {
+                        out.feed(Message::Binary(frame)).await?;
+                    }
+                }
+                #[cfg(feature = "server")]
+                Side::Edge { outbox, .. } => {
+                    out.flush().await?;
+                    outbox.push(batch);
+                }
             }
             out.flush().await
         };

@@ -10,6 +10,9 @@ const WAITING_BYTES_MAX: usize = 256 * 1_024;
 /// The target size of a write, which bounds how much catch-up traffic precedes a new live message.
 const BATCH_BYTES: usize = 16 * 1_024;
 
+/// The capacity that an empty queue keeps after a backlog.
+const IDLE_FRAMES: usize = 8;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Priority {
     /// Replies, live messages and signals.
@@ -64,6 +67,9 @@ impl Queue {
             batch.push(frame);
         }
         waiting.bytes -= bytes;
+        if waiting.frames.is_empty() {
+            waiting.frames.shrink_to(IDLE_FRAMES);
+        }
         batch
     }
 
