@@ -186,6 +186,12 @@ pub const ALPN: &[u8] = b"throng-cluster/1";
 /// The lane kind for RPCs: [`Request`]s and their [`Answer`]s.
 pub const REQUEST_LANE: u8 = 1;
 
+/// The lane kind for the RPCs of clients' work, which carry a deadline. Polls on the [`REQUEST_LANE`] do not wait behind them.
+pub const WORK_LANE: u8 = 6;
+
+/// The first wire version with the [`WORK_LANE`].
+pub const WORK_SINCE: u16 = 13;
+
 /// The lane kind for feeds: [`FeedRequest`]s in one direction and [`FeedEvent`]s in the other, one per frame.
 pub const FEED_LANE: u8 = 2;
 

@@ -160,6 +160,11 @@ impl<T> Scheduler<T> {
         self.bounds.capacity = capacity;
     }
 
+    /// Changes the bound of the waiting requests. The next request that has to wait sheds any excess.
+    pub fn set_backlog(&mut self, backlog: usize) {
+        self.bounds.backlog = backlog;
+    }
+
     /// Admits a request if there is capacity. This is the uncontended path, which needs no flow.
     pub fn try_admit(&mut self, cost: usize) -> Option<Slot> {
         (self.in_flight < self.bounds.capacity).then(|| self.admit(cost))

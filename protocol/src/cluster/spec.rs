@@ -37,13 +37,20 @@ pub struct Spec<'a> {
     pub is_leaf: bool,
     /// The bytes that it or its expected reply put on a lane, if they can be many.
     pub bytes: usize,
+    /// Whether it is work for many clients, and so has no single payer.
+    is_shared: bool,
     user: Option<UserNumber>,
     payer: Payer<'a>,
     priority: Priority,
 }
 
 impl<'a> Spec<'a> {
-    /// Its queue on an edge's lane; `None` if it never waits.
+    /// Whether it is subject to flow control. Polls and the cluster's own requests are not.
+    pub fn is_client_work(&self) -> bool {
+        self.is_shared || !matches!(self.payer, Payer::None)
+    }
+
+    /// Its queue on an edge's lane; `None` if it has no payer.
     pub fn flow(&self) -> Option<Flow> {
         self.payer.flow(self.priority)
     }
@@ -65,6 +72,7 @@ impl<'a> Spec<'a> {
             is_harmless: false,
             is_leaf: false,
             bytes: 0,
+            is_shared: false,
             user: None,
             payer: Payer::None,
             priority: Priority::Normal,
@@ -97,6 +105,11 @@ impl<'a> Spec<'a> {
 
     fn harmless(mut self) -> Self {
         self.is_harmless = true;
+        self
+    }
+
+    fn shared(mut self) -> Self {
+        self.is_shared = true;
         self
     }
 
@@ -197,7 +210,7 @@ impl Route<'_> {
 /// The owner of the fair queue in which a request or command waits.
 #[derive(Debug, Clone, Copy)]
 pub enum Payer<'a> {
-    /// It never waits: the cluster's own work, polls, and batches that serve several apps.
+    /// No app pays: the cluster's own work, polls, and batches that serve several apps.
     None,
     /// An app, outside any group.
     App(&'a AppId),

@@ -92,7 +92,10 @@ fn properties(map: &ClusterMap, request: &Request) -> String {
         spec.is_leaf.then(|| "leaf".to_owned()),
         spec.acting_user()
             .map(|(of, user)| format!("by {} in {}", user.0, of.group)),
-        spec.flow().map(|flow| flow_name(&flow)),
+        spec.is_client_work().then(|| {
+            spec.flow()
+                .map_or("queue shared".to_owned(), |flow| flow_name(&flow))
+        }),
         (spec.bytes > 0).then(|| format!("{} bytes", spec.bytes)),
         spec.feature.map(feature_name),
     ];

@@ -36,14 +36,28 @@ impl FairGate {
         wait_max: Duration,
         flow: impl FnOnce() -> Option<Flow>,
     ) -> Result<Permit<'_>, Shed> {
-        let free = self.scheduler.lock().try_admit(cost);
-        let slot = match free.ok_or_else(flow) {
-            Ok(slot) => slot,
-            Err(None) => self.scheduler.lock().admit(cost),
-            // Boxed to keep the future of the uncontended path small.
-            Err(Some(flow)) => Box::pin(self.wait(flow, cost, wait_max)).await?,
-        };
+        let slot = self.acquire(cost, wait_max, flow).await?;
         Ok(Permit { gate: self, slot })
+    }
+
+    /// Like [`Self::enter`]. The caller must [release](Self::release) the slot.
+    pub(crate) async fn acquire(
+        &self,
+        cost: usize,
+        wait_max: Duration,
+        flow: impl FnOnce() -> Option<Flow>,
+    ) -> Decision {
+        let free = self.scheduler.lock().try_admit(cost);
+        match free.ok_or_else(flow) {
+            Ok(slot) => Ok(slot),
+            Err(None) => Ok(self.scheduler.lock().admit(cost)),
+            // Boxed to keep the future of the uncontended path small.
+            Err(Some(flow)) => Box::pin(self.wait(flow, cost, wait_max)).await,
+        }
+    }
+
+    pub(crate) fn set_backlog(&self, backlog: usize) {
+        self.scheduler.lock().set_backlog(backlog);
     }
 
     /// Changes the capacity. Requests in flight are not affected.
@@ -65,7 +79,7 @@ impl FairGate {
         }
     }
 
-    fn release(&self, slot: Slot, capacity: Option<usize>) {
+    pub(crate) fn release(&self, slot: Slot, capacity: Option<usize>) {
         let offer = |sender: oneshot::Sender<Decision>, slot| sender.send(Ok(slot)).err()?.ok();
         let mut scheduler = self.scheduler.lock();
         if let Some(capacity) = capacity {

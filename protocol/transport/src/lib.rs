@@ -20,6 +20,8 @@
 #[cfg(feature = "server")]
 mod ack_frequency;
 #[cfg(feature = "server")]
+mod adaptive_gate;
+#[cfg(feature = "server")]
 mod admission;
 #[cfg(feature = "server")]
 mod amplification;
@@ -85,8 +87,12 @@ mod web_socket_link;
 #[cfg(feature = "server")]
 mod web_transport;
 #[cfg(feature = "server")]
+pub mod work;
+#[cfg(feature = "server")]
 mod worker;
 
+#[cfg(feature = "server")]
+pub use adaptive_gate::{AdaptiveGate, Feedback, RetryPacer, Ticket};
 #[cfg(feature = "server")]
 pub use admission::HandshakeCounts;
 #[cfg(feature = "server")]

@@ -15,8 +15,9 @@ use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use throng_protocol::cluster::NEWEST_VERSION;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{self, JoinError, JoinSet};
+use tokio::time::Instant;
 
 use crate::cluster::Chunks;
 use crate::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
@@ -28,6 +29,8 @@ pub const RPC_IN_FLIGHT_MAX: usize = 4_096;
 const QUEUE_MAX: usize = 1_024;
 /// A batch is written once it reaches this size, even if more is queued.
 const BATCH_BYTES: usize = 1024 * 1024;
+/// A server yields after starting this many handlers, so that other lanes do not wait in the run queue behind a whole burst.
+const STARTS_PER_TURN: usize = 128;
 /// Bytes of a correlation id.
 const ID_BYTES: usize = 8;
 /// Response status: the handler's payload follows.
@@ -72,11 +75,21 @@ impl fmt::Debug for RpcClient {
 }
 
 /// Pending calls by correlation id.
-type Waiting = FxHashMap<u64, oneshot::Sender<Result<Bytes, RpcError>>>;
+type Waiting = FxHashMap<u64, Waiter>;
+
+/// Sees a response before its caller, and also if the caller has given up.
+pub(crate) type ResponseHook = Box<dyn FnOnce(&mut Bytes) + Send>;
+
+struct Waiter {
+    caller: oneshot::Sender<Result<Bytes, RpcError>>,
+    hook: Option<ResponseHook>,
+    _permit: OwnedSemaphorePermit,
+}
 
 struct Shared {
     queue: mpsc::Sender<(u64, Bytes)>,
-    permits: Semaphore,
+    permits: Arc<Semaphore>,
+    opened: Instant,
     next: AtomicU64,
     /// `None` once the lane is lost.
     waiting: Mutex<Option<Waiting>>,
@@ -88,6 +101,10 @@ impl Shared {
         self.waiting.lock().take();
         self.permits.close();
     }
+
+    fn remove(&self, id: u64) -> Option<Waiter> {
+        self.waiting.lock().as_mut()?.remove(&id)
+    }
 }
 
 impl RpcClient {
@@ -97,7 +114,8 @@ impl RpcClient {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {
             queue,
-            permits: Semaphore::new(RPC_IN_FLIGHT_MAX),
+            permits: Arc::new(Semaphore::new(RPC_IN_FLIGHT_MAX)),
+            opened: Instant::now(),
             next: AtomicU64::new(0),
             waiting: Mutex::new(Some(FxHashMap::default())),
         });
@@ -133,26 +151,50 @@ impl RpcClient {
 
     /// Like [`Self::call`], for callers that enforce their own timeout.
     pub async fn call_until_dropped(&self, payload: Bytes) -> Result<Bytes, RpcError> {
+        self.send(payload).await?.response().await
+    }
+
+    /// Queues a request. Cancel-safe.
+    pub async fn send(&self, payload: Bytes) -> Result<PendingCall, RpcError> {
+        self.send_with(payload, None).await
+    }
+
+    pub(crate) async fn send_with(
+        &self,
+        payload: Bytes,
+        hook: Option<ResponseHook>,
+    ) -> Result<PendingCall, RpcError> {
         if payload.len() > RPC_PAYLOAD_BYTES_MAX {
             return Err(RpcError::TooLarge(payload.len()));
         }
-        let shared = &*self.shared;
-        let _permit = shared.permits.acquire().await.map_err(|_| RpcError::Lost)?;
+        let shared = &self.shared;
+        let permit = Arc::clone(&shared.permits).acquire_owned().await;
+        let _permit = permit.map_err(|_| RpcError::Lost)?;
+        let place = shared.queue.reserve().await.map_err(|_| RpcError::Lost)?;
         let id = shared.next.fetch_add(1, Ordering::Relaxed);
-        let (answer, answered) = oneshot::channel();
+        let (caller, response) = oneshot::channel();
+        let forget = hook.is_none().then_some(id);
+        let waiter = Waiter {
+            caller,
+            hook,
+            _permit,
+        };
         shared
             .waiting
             .lock()
             .as_mut()
             .ok_or(RpcError::Lost)?
-            .insert(id, answer);
-        let _forget = Forget { shared, id };
-        shared
-            .queue
-            .send((id, payload))
-            .await
-            .map_err(|_| RpcError::Lost)?;
-        answered.await.unwrap_or(Err(RpcError::Lost))
+            .insert(id, waiter);
+        place.send((id, payload));
+        Ok(PendingCall {
+            client: self.clone(),
+            response,
+            forget,
+        })
+    }
+
+    pub(crate) fn opened(&self) -> Instant {
+        self.shared.opened
     }
 
     /// Whether the lane is lost: every further call fails.
@@ -161,16 +203,33 @@ impl RpcClient {
     }
 }
 
-/// Removes a call's entry when the call ends, however it ends.
-struct Forget<'a> {
-    shared: &'a Shared,
-    id: u64,
+/// A request that has been queued. Dropping it discards the response.
+#[derive(Debug)]
+pub struct PendingCall {
+    client: RpcClient,
+    response: oneshot::Receiver<Result<Bytes, RpcError>>,
+    /// The entry to remove on drop. One with a hook stays until its response.
+    forget: Option<u64>,
 }
 
-impl Drop for Forget<'_> {
+impl PendingCall {
+    /// Waits for the response. Cancel-safe, but not to be called again after it has returned.
+    pub async fn response(&mut self) -> Result<Bytes, RpcError> {
+        let response = (&mut self.response).await;
+        self.forget = None;
+        response.unwrap_or(Err(RpcError::Lost))
+    }
+
+    /// The wire version of the response.
+    pub fn version(&self) -> u16 {
+        self.client.version
+    }
+}
+
+impl Drop for PendingCall {
     fn drop(&mut self) {
-        if let Some(waiting) = self.shared.waiting.lock().as_mut() {
-            waiting.remove(&self.id);
+        if let Some(id) = self.forget {
+            self.client.shared.remove(id);
         }
     }
 }
@@ -206,12 +265,15 @@ async fn write_requests(
                 .waiting
                 .lock()
                 .as_ref()
-                .is_some_and(|waiting| waiting.contains_key(&id));
+                .and_then(|waiting| waiting.get(&id))
+                .is_some_and(|waiter| !waiter.caller.is_closed());
             if wanted {
                 bytes += payload.len();
                 chunks
                     .push(&id.to_be_bytes(), &payload)
-                    .expect("invariant: `call` has checked the size");
+                    .expect("invariant: `send_with` has checked the size");
+            } else {
+                shared.remove(id);
             }
             next = if bytes < BATCH_BYTES {
                 queued.try_recv().ok()
@@ -236,15 +298,14 @@ async fn read_answers(shared: Arc<Shared>, mut reader: LaneReader) {
             break;
         }
         let (id, status) = (frame.get_u64(), frame.get_u8());
-        let mut waiting = shared.waiting.lock();
         // If the id has no entry, the caller has given up, and the response is dropped.
-        if let Some(answer) = waiting.as_mut().and_then(|waiting| waiting.remove(&id)) {
-            let _ = answer.send(if status == ANSWERED {
-                Ok(frame)
-            } else {
-                Err(RpcError::Failed)
-            });
+        let Some(waiter) = shared.remove(id) else { continue };
+        if let (ANSWERED, Some(hook)) = (status, waiter.hook) {
+            hook(&mut frame);
         }
+        let _ = waiter
+            .caller
+            .send((status == ANSWERED).then_some(frame).ok_or(RpcError::Failed));
     }
     shared.lose();
 }
@@ -278,18 +339,23 @@ where
     F: Future<Output = Bytes> + Send + 'static,
 {
     let mut running = Running::default();
-    let mut reading = true;
+    let (mut reading, mut started) = (true, 0);
     loop {
         tokio::select! {
             frame = reader.next(), if reading && running.tasks.len() < max_concurrent.max(1) => match frame? {
                 Some(mut frame) if frame.len() >= ID_BYTES => {
                     let id = frame.get_u64();
                     running.start(id, handler(frame));
+                    started = (started + 1) % STARTS_PER_TURN;
+                    if started == 0 {
+                        after_ready_tasks().await;
+                    }
                 }
                 Some(frame) => return Err(ServeError::Malformed(frame.len())),
                 None => reading = false,
             },
             Some(first) = running.tasks.join_next_with_id() => {
+                started = 0;
                 // Let other ready handlers finish first, so that their responses share the packet.
                 after_ready_tasks().await;
                 let mut chunks = Chunks::default();

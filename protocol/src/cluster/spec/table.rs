@@ -5,7 +5,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
-use super::{ADMIN, ALL, CORE, EDGE, Feature, NOT_EDGE, Payer, Peers, Route, Spec};
+use super::{ADMIN, ALL, CORE, EDGE, ENTRY_BYTES, Feature, NOT_EDGE, Payer, Peers, Route, Spec};
 use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::files::FilesRequest;
@@ -166,7 +166,12 @@ impl FenceRequest {
 
 impl ChannelRequest {
     fn spec(&self) -> Spec<'_> {
-        let read = |since, peers, grant| Spec::new(since, peers).harmless().paid(Payer::holder(grant));
+        let read = |since, peers, grant| {
+            Spec::new(since, peers)
+                .harmless()
+                .shared()
+                .paid(Payer::holder(grant))
+        };
         match self {
             // Without a grant, an edge repairs a gap in a feed, and authorizes the readers itself.
             Self::Page { grant, limit, .. } => read(1, ALL, grant.as_ref()).page(*limit as usize),
@@ -176,9 +181,7 @@ impl ChannelRequest {
             Self::Messages { grant, seqs, .. } => {
                 read(1, edge_if(grant.is_some()), grant.as_ref()).page(seqs.len())
             }
-            // It has had its turn in the edge's history cache.
             Self::Stretch { .. } => read(10, ALL, None).bytes(PAGE_BYTES_TARGET),
-            // On an edge it follows a page, which has had its turn.
             Self::PageBeforePublications { .. } => read(12, ALL, None).bytes(PAGE_BYTES_TARGET),
         }
     }
@@ -215,13 +218,17 @@ impl ShardRequest {
             Self::Mentions { grant, .. } => read(1, ALL).paid(Payer::Grant(grant)),
             Self::Memberships { app, .. } => read(9, ALL).paid(Payer::App(app)),
             Self::Unread { groups } => read(9, ALL).paid(Payer::holder(groups.first().map(|of| &of.grant))),
-            Self::Read { .. } | Self::News { .. } | Self::GroupNews { .. } => row(9, ALL),
+            Self::Read { reads } => row(9, ALL).shared().page(reads.len()),
+            Self::News { .. } | Self::GroupNews { .. } => row(9, ALL),
             Self::Listed { .. } => row(9, NOT_EDGE).leaf(),
             Self::Reacted { .. } => row(12, NOT_EDGE).leaf(),
-            Self::Pages { .. } => read(10, ALL),
+            Self::Pages { questions } => {
+                let readers: usize = questions.iter().map(|question| question.readers.len()).sum();
+                read(10, ALL).shared().bytes(readers * ENTRY_BYTES)
+            }
             Self::Deletion { app, .. } => row(11, NOT_EDGE).paid(Payer::App(app)),
             Self::GroupChanges { .. } => read(11, ALL),
-            Self::Presence { .. } => read(11, ALL).needs(Feature::PRESENCE),
+            Self::Presence { .. } => read(11, ALL).shared().needs(Feature::PRESENCE),
             Self::Blocks(query) => read(11, ALL).needs(Feature::CAPPED).paid(Payer::App(&query.app)),
             Self::CheckBlocks(_) => Spec::control(12, NOT_EDGE).needs(Feature::BLOCKS).leaf(),
             Self::Inventory(

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::join_all;
+use throng_protocol::fair::{Bounds, Flow, Shed};
+use throng_protocol::ids::AppId;
 use throng_transport::rpc::RPC_PAYLOAD_BYTES_MAX;
-use throng_transport::{RpcClient, RpcError, serve_rpc};
+use throng_transport::{AdaptiveGate, RpcClient, RpcError, serve_rpc, work};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::support::{Nodes, PATIENCE};
@@ -47,6 +49,39 @@ async fn concurrent_calls_get_their_own_responses_out_of_order() {
     assert_eq!(*finished.lock(), reversed);
     drop(client);
     serving.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn abandoned_work_occupies_the_window_until_the_peer_responds() {
+    let nodes = Nodes::new().await;
+    let ((writer, reader), (answers, requests)) = nodes.lane().await;
+    let client = RpcClient::new(writer, reader);
+    let (received, mut handlers) = tokio::sync::mpsc::channel(1);
+    let handler = move |request: Bytes| {
+        let (received, (respond, response)) = (received.clone(), tokio::sync::oneshot::channel());
+        async move {
+            received
+                .send((request, work::remaining(), respond))
+                .await
+                .unwrap();
+            response.await.unwrap()
+        }
+    };
+    tokio::spawn(work::serve(answers, requests, handler, 1));
+    let gate = AdaptiveGate::new(Bounds {
+        capacity: 1,
+        reserve: 0,
+        backlog: 1,
+    });
+    let enter = |wait| gate.enter(1, wait, || Flow::app(&AppId::new("app").unwrap()));
+    let ticket = enter(PATIENCE).await.ok();
+    let call = work::send(&client, number(7), tokio::time::Instant::now(), ticket).await;
+    let (request, remaining, respond) = handlers.recv().await.unwrap();
+    assert_eq!((request, remaining), (number(7), Some(Duration::ZERO)));
+    drop(call);
+    assert_eq!(enter(Duration::ZERO).await.unwrap_err(), Shed::Timeout);
+    respond.send(number(8)).unwrap();
+    assert!(enter(PATIENCE).await.is_ok());
 }
 
 #[tokio::test]

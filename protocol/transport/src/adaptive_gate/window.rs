@@ -1,0 +1,231 @@
+//! Delay-based congestion control for requests, in the family of TCP Vegas.
+//!
+//! By Little's law, the throughput is the cost in flight divided by its latency. After each round, the window moves towards the cost
+//! that completes within the target latency: the baseline, which has no queuing, plus [`QUEUE_DELAY`]. An additive increase and a
+//! multiplicative decrease on top of that make the windows of several senders converge.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The queuing delay of a full window. It keeps group commits large, and a node busy across a pause of its sender.
+const QUEUE_DELAY: Duration = Duration::from_millis(250);
+
+/// The highest target latency: below the time after which an edge looks for another leader.
+const TARGET_MAX: Duration = Duration::from_millis(750);
+
+/// The window without recent measurements.
+const INITIAL: usize = 256;
+
+/// The smallest window, and the additive increase per round.
+const STEP: usize = 8;
+
+/// With at most this cost ahead of its requests, a round measures the baseline.
+const LIGHT_LOAD: usize = 2 * STEP;
+
+/// The factor on the window of a round that missed the target.
+const DECREASE: f64 = 0.9;
+
+/// A window that has been mostly unused for this long is no longer a measurement, and starts again.
+const VALIDITY: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct Window {
+    limit: usize,
+    limit_max: usize,
+    in_flight: usize,
+    baseline: Duration,
+    round: Round,
+    /// The load and the latency of the round at which the latency stopped rising above the target.
+    first_miss: Option<(f64, Duration)>,
+    /// When half of the window was last in use.
+    used: Instant,
+}
+
+/// The requests that complete within the target latency, or one window of them. Sums are weighted by cost.
+#[derive(Debug, Default)]
+struct Round {
+    /// When the first of them completed.
+    began: Option<Instant>,
+    cost: usize,
+    load_sum: usize,
+    latency_sum: f64,
+    ahead_max: usize,
+}
+
+impl Window {
+    pub fn new(limit_max: usize, baseline: Duration, now: Instant) -> Self {
+        Self {
+            limit: INITIAL.min(limit_max),
+            limit_max,
+            in_flight: 0,
+            baseline,
+            round: Round::default(),
+            first_miss: None,
+            used: now,
+        }
+    }
+
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    pub fn target(&self) -> Duration {
+        (self.baseline + QUEUE_DELAY).min(TARGET_MAX)
+    }
+
+    /// The cost that completes per second while the window is full.
+    pub fn throughput(&self) -> f64 {
+        self.limit as f64 / self.target().as_secs_f64()
+    }
+
+    /// Returns the cost that is ahead of the request.
+    pub fn admit(&mut self, cost: usize, now: Instant) -> usize {
+        let ahead = self.in_flight;
+        self.in_flight += cost;
+        if 2 * ahead >= self.limit {
+            self.used = now;
+        } else if now - self.used > VALIDITY {
+            self.limit = INITIAL.max(2 * ahead).min(self.limit_max);
+            self.used = now;
+        }
+        ahead
+    }
+
+    pub fn complete(&mut self, cost: usize, ahead: usize, latency: Option<Duration>, now: Instant) {
+        self.in_flight -= cost;
+        let Some(latency) = latency else { return };
+        let round = &mut self.round;
+        let began = *round.began.get_or_insert(now);
+        round.cost += cost;
+        round.load_sum += cost * (ahead + cost);
+        round.latency_sum += cost as f64 * latency.as_secs_f64();
+        round.ahead_max = round.ahead_max.max(ahead);
+        if round.cost >= self.limit || (round.cost > 0 && now - began >= self.target()) {
+            let round = std::mem::take(&mut self.round);
+            self.adapt(&round);
+        }
+    }
+
+    fn adapt(&mut self, round: &Round) {
+        let load = round.load_sum as f64 / round.cost as f64;
+        let latency = Duration::from_secs_f64(round.latency_sum / round.cost as f64);
+        let is_light = round.ahead_max <= LIGHT_LOAD;
+        // Latency that outlasts three quarters of the load is no queuing: a disk or a path has become slower.
+        let is_intrinsic = self
+            .first_miss
+            .is_some_and(|(first_load, first)| 4.0 * load <= first_load && latency >= first * 3 / 4);
+        if is_intrinsic || latency < self.baseline {
+            self.baseline = latency;
+        } else if is_light {
+            self.baseline = (self.baseline + latency) / 2;
+        }
+        // The cast saturates if the latency is zero.
+        let fitting = load * self.target().div_duration_f64(latency);
+        let proven = 2 * round.ahead_max.max(load as usize);
+        if latency <= self.target() {
+            self.limit = self.limit.max((fitting as usize).min(proven) + STEP);
+            self.first_miss = None;
+        } else if !is_light {
+            // A steady load that does not fill the window is not the cause of a tolerable latency.
+            let has_room = latency <= TARGET_MAX && 10 * round.ahead_max < 9 * self.limit;
+            let wanted = if has_room {
+                proven
+            } else {
+                (fitting * DECREASE) as usize
+            };
+            self.limit = wanted.clamp(self.limit / 2, self.limit);
+            if self.first_miss.is_none_or(|(_, first)| latency > first * 5 / 4) {
+                self.first_miss = Some((load, latency));
+            }
+        }
+        self.limit = self.limit.max(STEP).min(self.limit_max);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    /// Senders with unlimited demand, and a FIFO server.
+    struct Model {
+        windows: Vec<Window>,
+        /// The sender, the cost ahead, and the times of admission and completion.
+        pending: VecDeque<(usize, usize, Instant, Instant)>,
+        now: Instant,
+        busy_until: Instant,
+    }
+
+    impl Model {
+        fn new() -> Self {
+            let now = Instant::now();
+            Self {
+                windows: vec![Window::new(4_000, Duration::ZERO, now)],
+                pending: VecDeque::new(),
+                now,
+                busy_until: now,
+            }
+        }
+
+        /// Runs for some seconds, with a fixed delay after the server. Returns the utilisation and the highest queuing delay in ms.
+        fn run(&mut self, seconds: u32, rate: u32, delay_ms: u64) -> (f64, u128) {
+            let (end, delay) = (
+                self.now + Duration::from_secs(1) * seconds,
+                Duration::from_millis(delay_ms),
+            );
+            let (mut served, mut queuing) = (0, Duration::ZERO);
+            while self.now < end {
+                for (sender, window) in self.windows.iter_mut().enumerate() {
+                    while window.in_flight < window.limit {
+                        self.busy_until = self.busy_until.max(self.now) + Duration::from_secs(1) / rate;
+                        queuing = queuing.max(self.busy_until - self.now);
+                        let ahead = window.admit(1, self.now);
+                        self.pending
+                            .push_back((sender, ahead, self.now, self.busy_until + delay));
+                    }
+                }
+                let (sender, ahead, admitted, done) = self.pending.pop_front().unwrap();
+                self.now = self.now.max(done);
+                self.windows[sender].complete(1, ahead, Some(self.now - admitted), self.now);
+                served += 1;
+            }
+            (f64::from(served) / f64::from(rate * seconds), queuing.as_millis())
+        }
+    }
+
+    #[test]
+    fn the_window_keeps_a_server_busy_and_its_queue_short_as_its_speed_and_distance_change() {
+        let mut model = Model::new();
+        for (rate, delay_ms) in [(10_000, 1), (400, 1), (5_000, 100), (5_000, 400)] {
+            model.run(15, rate, delay_ms);
+            let (utilisation, queuing_ms) = model.run(3, rate, delay_ms);
+            assert!(
+                utilisation > 0.95 && queuing_ms < 350,
+                "{rate}/s, {delay_ms} ms: {utilisation}, {queuing_ms} ms"
+            );
+        }
+    }
+
+    #[test]
+    fn a_late_sender_gets_its_share() {
+        let mut model = Model::new();
+        model.run(5, 5_000, 1);
+        model.windows.push(Window::new(4_000, Duration::ZERO, model.now));
+        model.run(60, 5_000, 1);
+        let [early, late] = [0, 1].map(|sender| model.windows[sender].limit);
+        assert!(early < 2 * late && late < 2 * early, "{early}, {late}");
+    }
+
+    #[test]
+    fn an_unused_window_starts_again() {
+        let mut model = Model::new();
+        model.run(1, 10_000, 1);
+        let window = &mut model.windows[0];
+        window.complete(window.in_flight, 0, None, model.now);
+        assert!(window.limit > 2_000);
+        window.admit(1, model.now + 2 * VALIDITY);
+        assert_eq!(window.limit, INITIAL);
+    }
+}

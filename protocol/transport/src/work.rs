@@ -1,0 +1,249 @@
+//! Deadline propagation and load feedback for the RPCs of clients' work, on [`WORK_LANE`].
+//!
+//! A request ends with `u64 sent · u16 time to live`, and its response with `u16 feedback`, all big endian and in milliseconds. `sent`
+//! is on the lane's own clock. The server compares it with the fastest recent transit, as LEDBAT does, so it knows how long a request
+//! has queued without synchronised clocks.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use futures_util::FutureExt as _;
+use parking_lot::Mutex;
+use throng_protocol::cluster::{REQUEST_LANE, WORK_LANE, WORK_SINCE};
+use tokio::time::Instant;
+
+use crate::adaptive_gate::{Feedback, Ticket};
+use crate::cluster::{LaneReader, LaneWriter};
+use crate::rpc::{PendingCall, RpcClient, RpcError, ServeError, serve_rpc};
+
+const DEADLINE_BYTES: usize = 10;
+const FEEDBACK_BYTES: usize = 2;
+
+/// Feedback values. Lower ones are the time of [`external`] waits.
+const CONGESTED: u16 = u16::MAX;
+const INCONCLUSIVE: u16 = u16::MAX - 1;
+
+/// The fastest transit is that of the last one or two such periods, so it follows clock drift and a change of the route.
+const TRANSIT_PERIOD: Duration = Duration::from_secs(5);
+
+tokio::task_local! {
+    static CURRENT: Handling;
+}
+
+/// The request that a task handles.
+struct Handling {
+    deadline: Instant,
+    feedback: Cell<Feedback>,
+}
+
+/// The kind of lane for clients' work at a wire version.
+pub fn lane(version: u16) -> u8 {
+    if version >= WORK_SINCE {
+        WORK_LANE
+    } else {
+        REQUEST_LANE
+    }
+}
+
+/// Sends a request on a [`lane`]. The ticket is held until the peer responds or the lane is lost, even if the call is dropped.
+pub async fn send(
+    client: &RpcClient,
+    mut payload: Bytes,
+    deadline: Instant,
+    ticket: Option<Ticket>,
+) -> Result<PendingCall, RpcError> {
+    let has_trailers = client.version() >= WORK_SINCE;
+    if has_trailers {
+        let (now, mut request) = (Instant::now(), BytesMut::from(payload));
+        request.put_i64(millis(now - client.opened()));
+        request.put_u16(u16::try_from(millis(deadline - now)).unwrap_or(u16::MAX));
+        payload = request.freeze();
+    }
+    let on_response = move |response: &mut Bytes| {
+        let feedback = match has_trailers {
+            true => take_feedback(response),
+            false => Feedback::SERVED,
+        };
+        if let Some(ticket) = ticket {
+            ticket.finish(feedback);
+        }
+    };
+    client.send_with(payload, Some(Box::new(on_response))).await
+}
+
+/// Like [`serve_rpc`], for a [`WORK_LANE`]. A handler should refuse its request once no time is [`remaining`].
+pub async fn serve<H, F>(
+    writer: LaneWriter,
+    reader: LaneReader,
+    handler: H,
+    max_concurrent: usize,
+) -> Result<(), ServeError>
+where
+    H: Fn(Bytes) -> F,
+    F: Future<Output = Bytes> + Send + 'static,
+{
+    let transit = Mutex::new(Transit::new(Instant::now()));
+    let handler = move |mut request: Bytes| {
+        let handling = Handling {
+            deadline: transit.lock().take_deadline(&mut request, Instant::now()),
+            feedback: Cell::new(Feedback::SERVED),
+        };
+        CURRENT.scope(handling, handler(request).map(with_feedback))
+    };
+    serve_rpc(writer, reader, handler, max_concurrent).await
+}
+
+/// The time for which the caller of the current request still waits; `None` if the task handles no request with a deadline.
+pub fn remaining() -> Option<Duration> {
+    CURRENT.try_with(|request| request.deadline - Instant::now()).ok()
+}
+
+/// Sets the feedback of the current request, if there is one.
+pub fn report(feedback: Feedback) {
+    let _ = CURRENT.try_with(|request| request.feedback.set(feedback));
+}
+
+/// Waits for a service outside the cluster. The caller does not count this time as queuing delay.
+pub async fn external<T>(wait: impl Future<Output = T>) -> T {
+    let _timer = ExternalWait(Instant::now());
+    wait.await
+}
+
+/// Also counts a wait that a timeout cancels.
+struct ExternalWait(Instant);
+
+impl Drop for ExternalWait {
+    fn drop(&mut self) {
+        if let Ok(Feedback::Served { external }) = CURRENT.try_with(|request| request.feedback.get()) {
+            let external = external + self.0.elapsed();
+            report(Feedback::Served { external });
+        }
+    }
+}
+
+fn with_feedback(response: Bytes) -> Bytes {
+    let mut response = BytesMut::from(response);
+    response.put_u16(match CURRENT.with(|request| request.feedback.get()) {
+        Feedback::Served { external } => {
+            u16::try_from(millis(external)).map_or(INCONCLUSIVE, |ms| ms.min(INCONCLUSIVE))
+        }
+        Feedback::Congested => CONGESTED,
+        Feedback::Inconclusive => INCONCLUSIVE,
+    });
+    response.freeze()
+}
+
+fn take_feedback(response: &mut Bytes) -> Feedback {
+    match take_trailer(response, FEEDBACK_BYTES).map(|mut trailer| trailer.get_u16()) {
+        None | Some(INCONCLUSIVE) => Feedback::Inconclusive,
+        Some(CONGESTED) => Feedback::Congested,
+        Some(ms) => Feedback::Served {
+            external: Duration::from_millis(ms.into()),
+        },
+    }
+}
+
+fn take_trailer(frame: &mut Bytes, bytes: usize) -> Option<Bytes> {
+    Some(frame.split_off(frame.len().checked_sub(bytes)?))
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// A windowed minimum of the transit time of a lane's requests, which includes the unknown offset between the two clocks.
+struct Transit {
+    opened: Instant,
+    period_began: Instant,
+    /// Of the current and the previous period.
+    fastest_ms: [i64; 2],
+}
+
+impl Transit {
+    fn new(now: Instant) -> Self {
+        Self {
+            opened: now,
+            period_began: now,
+            // Both clocks start with the lane.
+            fastest_ms: [0; 2],
+        }
+    }
+
+    /// Removes a request's trailer, and returns its deadline on this node's clock. A request without one has expired.
+    fn take_deadline(&mut self, request: &mut Bytes, now: Instant) -> Instant {
+        take_trailer(request, DEADLINE_BYTES).map_or(now, |mut trailer| {
+            let queued_ms = self.queued_ms(trailer.get_i64(), now);
+            now + Duration::from_millis(u64::from(trailer.get_u16()).saturating_sub(queued_ms))
+        })
+    }
+
+    fn queued_ms(&mut self, sent_ms: i64, now: Instant) -> u64 {
+        let transit_ms = millis(now - self.opened).saturating_sub(sent_ms);
+        let age = now - self.period_began;
+        if age >= TRANSIT_PERIOD {
+            // The clocks of an idle lane may have drifted apart, by far less than a thousandth.
+            let previous = self.fastest_ms[0].saturating_add(millis(age) / 1_000);
+            (self.fastest_ms, self.period_began) = ([transit_ms, previous], now);
+        }
+        self.fastest_ms[0] = self.fastest_ms[0].min(transit_ms);
+        transit_ms.abs_diff(self.fastest_ms[0].min(self.fastest_ms[1]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_in_the_lane_is_deducted_from_the_deadline_and_a_clock_step_is_forgotten() {
+        let start = Instant::now();
+        let mut transit = Transit::new(start);
+        // The sender's clock is 100 ms ahead, and loses 3 s before the fourth request.
+        for (sent_ms, received_ms, remaining_ms) in [
+            (100, 0, 1_500),
+            (200, 600, 1_000),
+            (300, 2_200, 0),
+            (2_100, 5_000, 0),
+            (7_100, 10_000, 1_500),
+            (86_400_000, 86_405_000, 1_500),
+        ] {
+            let now = start + Duration::from_millis(received_ms);
+            let mut request =
+                Bytes::from([&b"request"[..], &i64::to_be_bytes(sent_ms), &[0x05, 0xdc]].concat());
+            let remaining = transit.take_deadline(&mut request, now) - now;
+            assert_eq!(
+                (&request[..], millis(remaining)),
+                (&b"request"[..], remaining_ms),
+                "{sent_ms}"
+            );
+        }
+        assert_eq!(transit.take_deadline(&mut Bytes::new(), start), start);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_carries_its_external_waits_or_the_reported_feedback() {
+        let waited = Duration::from_millis(258);
+        for (reported, trailer) in [
+            (None, [1, 2]),
+            (Some(Feedback::Congested), [255, 255]),
+            (Some(Feedback::Inconclusive), [255, 254]),
+        ] {
+            let handling = Handling {
+                deadline: Instant::now(),
+                feedback: Cell::new(Feedback::SERVED),
+            };
+            let handler = async {
+                external(tokio::time::advance(waited)).await;
+                reported.into_iter().for_each(report);
+                with_feedback(Bytes::new())
+            };
+            let mut response = CURRENT.scope(handling, handler).await;
+            assert_eq!(response[..], trailer);
+            assert_eq!(
+                take_feedback(&mut response),
+                reported.unwrap_or(Feedback::Served { external: waited })
+            );
+        }
+    }
+}
