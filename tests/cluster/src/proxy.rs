@@ -68,6 +68,7 @@ struct Shared {
     links: Mutex<BTreeMap<(Party, Party), Link>>,
     parties: Mutex<HashMap<SocketAddr, Party>>,
     first_packets: Mutex<BTreeMap<Party, Instant>>,
+    bytes_per_s: Mutex<Option<f64>>,
     queue: DelayQueue,
     passed: AtomicU64,
     lost: AtomicU64,
@@ -93,6 +94,7 @@ impl Net {
                 links: Mutex::default(),
                 parties: Mutex::default(),
                 first_packets: Mutex::default(),
+                bytes_per_s: Mutex::default(),
                 queue,
                 passed: AtomicU64::new(0),
                 lost: AtomicU64::new(0),
@@ -125,6 +127,11 @@ impl Net {
     /// Sets the link conditions of one direction.
     pub fn set(&self, from: Party, to: Party, weather: Weather) {
         self.shared.link(from, to, |link| link.weather = weather);
+    }
+
+    /// Limits the rate of each direction between two known parties, or lifts that limit.
+    pub fn limit_rate(&self, bytes_per_s: Option<f64>) {
+        *self.shared.bytes_per_s.lock() = bytes_per_s;
     }
 
     /// Removes the faults and delays of all links.
@@ -178,9 +185,13 @@ impl Shared {
         let fate = match (from, to) {
             (Some(from), Some(to)) => self.link(from, to, |link| {
                 let is_short = packet.first().is_some_and(|first| first & LONG_HEADER == 0);
-                match link.weather.handshake_only && is_short {
-                    true => Fate::Lost,
-                    false => link.judge(),
+                match *self.bytes_per_s.lock() {
+                    _ if link.weather.handshake_only && is_short => Fate::Lost,
+                    Some(rate) => link.enqueue(
+                        Instant::now(),
+                        Duration::from_secs_f64(packet.len() as f64 / rate),
+                    ),
+                    None => link.judge(),
                 }
             }),
             _ => Fate::Arrives(Duration::ZERO),

@@ -1,10 +1,13 @@
 //! The fault model of one direction between two parties. It is pure: the result for a packet depends only on the seed, the packet's
-//! ordinal and the current link conditions.
+//! ordinal and the current link conditions, and under a rate limit on the arrival times.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+
+/// The buffer of a link with a rate limit, as the time that it takes to empty.
+const BUFFER: Duration = Duration::from_millis(100);
 
 /// The link conditions of one direction. The default is a perfect link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -50,6 +53,8 @@ pub enum Fate {
 pub struct Link {
     pub weather: Weather,
     random: StdRng,
+    /// When the buffer will be empty.
+    idle_at: Option<Instant>,
 }
 
 impl Link {
@@ -58,6 +63,22 @@ impl Link {
         Self {
             weather: Weather::default(),
             random: StdRng::seed_from_u64(seed),
+            idle_at: None,
+        }
+    }
+
+    /// Like [`Self::judge`], behind a tail-drop queue. `transmission` is the time for which the packet occupies the link.
+    pub(super) fn enqueue(&mut self, now: Instant, transmission: Duration) -> Fate {
+        let queued = self.idle_at.unwrap_or(now).saturating_duration_since(now);
+        if queued > BUFFER {
+            return Fate::Lost;
+        }
+        let wait = queued + transmission;
+        self.idle_at = Some(now + wait);
+        match self.judge() {
+            Fate::Lost => Fate::Lost,
+            Fate::Arrives(after) => Fate::Arrives(wait + after),
+            Fate::Twice(one, two) => Fate::Twice(wait + one, wait + two),
         }
     }
 
@@ -102,6 +123,14 @@ mod tests {
         let mut link = Link::new(seed);
         link.weather = weather;
         (0..packets).map(|_| link.judge()).collect()
+    }
+
+    #[test]
+    fn a_rate_limit_queues_packets_until_the_buffer_is_full() {
+        let (mut link, now) = (Link::new(1), Instant::now());
+        let fates = [now, now, now, now + 5 * BUFFER].map(|at| link.enqueue(at, BUFFER));
+        let [first, second] = [BUFFER, 2 * BUFFER].map(Fate::Arrives);
+        assert_eq!(fates, [first, second, Fate::Lost, first]);
     }
 
     #[test]
