@@ -9,8 +9,11 @@ use crate::report::Findings;
 const THROUGHPUT_RATIO_MIN: f64 = 1.0;
 const LOADED_WRITERS: usize = 64;
 
-/// Our median latency with one writer over that of another build.
+/// Our median latency with one writer over that of a build before 0.2.0.
 const LATENCY_RATIO_MAX: f64 = 1.1;
+
+/// The share by which that latency, and the throughput of several writers, may be worse than those of 0.2.0 or a later build.
+const REGRESSION_MAX: f64 = 0.05;
 
 /// Our core CPU time per message at [`LOW_RATE`] messages/s, over that of `c1c21dc` or an older release.
 const CORE_CPU_RATIO_MAX: f64 = 0.6;
@@ -28,6 +31,15 @@ pub fn of(rate: Option<u32>, clients: &[usize], subjects: &[Subject], ratios: &R
     }
     for Subject { name, kind, .. } in subjects {
         let (figure, description, max) = match (*kind, rate) {
+            (Kind::Throng { level }, None) if level >= Level::FOURTH.number() => {
+                for clients in clients.iter().filter(|clients| **clients > 1) {
+                    if let Some(ratio) = ratio(name, &format!("commits_per_s_{clients}")) {
+                        let name = format!("throughput with {clients} writers, relative to {name}");
+                        findings.at_least(&name, ratio, 1.0 - REGRESSION_MAX);
+                    }
+                }
+                ("latency_1", "latency with one writer", 1.0 + REGRESSION_MAX)
+            }
             (Kind::Throng { .. }, None) => ("latency_1", "latency with one writer", LATENCY_RATIO_MAX),
             (Kind::Throng { level }, Some(LOW_RATE)) if level <= Level::THIRD.number() => {
                 ("cores_cpu_1", "core CPU time per message", CORE_CPU_RATIO_MAX)
@@ -72,6 +84,10 @@ mod tests {
             [1.1, 1.11].map(|ratio| missed(release, None, "latency_1", ratio)),
             [0, 1]
         );
+        for (figure, ratios) in [("latency_1", [1.05, 1.06]), ("commits_per_s_64", [0.95, 0.94])] {
+            let recent = Kind::Throng { level: 4 };
+            assert_eq!(ratios.map(|ratio| missed(recent, None, figure, ratio)), [0, 1]);
+        }
         assert_eq!(missed(Kind::Etcd, None, "latency_1", 2.0), 0);
         assert_eq!(
             [0.6, 0.61].map(|ratio| missed(release, Some(20), "cores_cpu_1", ratio)),
