@@ -22,6 +22,7 @@ mod lists;
 mod members;
 mod moderation;
 mod operator;
+mod peak;
 mod push;
 mod push_model;
 mod reactions;
@@ -88,6 +89,8 @@ enum Command {
     Members(members::MembersArgs),
     /// The costs and the isolation of pre-send hooks, word lists, reports and bans
     Moderation(moderation::ModerationArgs),
+    /// Goodput and recovery under an open-loop load above the capacity of a small core or link
+    Peak(peak::PeakArgs),
     /// The cost of push rounds in a very large group: records read, CPU time per device, delay of mentions
     Push(push::PushArgs),
     /// Compares the push scheduler and decision with an independent model, over a trace in its own time
@@ -145,6 +148,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Lists(args) => lists::run(&args),
         Command::Members(args) => members::run(&args),
         Command::Moderation(args) => moderation::run(&args),
+        Command::Peak(args) => peak::run(&args),
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
         Command::Reactions(args) => on_tokio(reactions::run(args)),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::BoxFuture;
-use http::{Method, Request, header};
+use http::{Method, Request, Response, header};
 use serde_json::Value;
 use throng_http::{Client, Config, Limits, Proxy, Reach, Versions};
 
@@ -48,21 +48,35 @@ impl Api {
         body: Value,
     ) -> BoxFuture<'a, Result<String>> {
         Box::pin(async move {
-            let body = if body.is_null() {
-                String::new()
-            } else {
-                body.to_string()
-            };
-            let request = Request::builder()
-                .method(&method)
-                .uri(format!("{}/v1/{path}", self.url))
-                .header(header::AUTHORIZATION, format!("Bearer {}", self.key))
-                .header(header::CONTENT_TYPE, "application/json")
-                .body(body.into())?;
-            let response = self.http.send(request, LIMITS).await?;
+            let response = self.response(&method, path, &body, None).await?;
             let text = String::from_utf8_lossy(response.body());
             ensure!(response.status().is_success(), "{method} {path}: {text}");
             Ok(text.into_owned())
         })
+    }
+
+    /// Like [`Self::request`], with an optional idempotency key. It returns the response whatever its status.
+    pub async fn response(
+        &self,
+        method: &Method,
+        path: &str,
+        body: &Value,
+        key: Option<u64>,
+    ) -> Result<Response<Vec<u8>>> {
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("{}/v1/{path}", self.url))
+            .header(header::AUTHORIZATION, format!("Bearer {}", self.key))
+            .header(header::CONTENT_TYPE, "application/json");
+        if let Some(key) = key {
+            request = request.header("idempotency-key", key);
+        }
+        let response = self.http.send(request.body(body.into())?, LIMITS).await?;
+        Ok(response.map(Vec::from))
     }
 }
