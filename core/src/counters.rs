@@ -10,6 +10,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use throng_protocol::cluster::search::FoundPage;
 use throng_protocol::cluster::{Answer, Entry, Page, Refusal};
 use throng_protocol::code::Code;
+use throng_transport::overload::Overloads;
 
 /// The labels of one time series.
 pub(crate) type Labels = Vec<(String, String)>;
@@ -67,8 +68,8 @@ pub(crate) struct Counters {
     pub log_holds_exceeded: Counter,
     /// Requests refused, by code.
     pub refusals: Family<Labels, Counter>,
-    /// Requests shed by a fair queue, by queue.
-    pub shed: Family<Labels, Counter>,
+    /// Requests shed under overload.
+    pub overloads: Overloads,
     /// Requests of app back ends, by result: `ok` or an error code.
     pub back_end_requests: Family<Labels, Counter>,
     /// Channels followed over feed lanes.

@@ -9,6 +9,7 @@ mod inbox;
 mod latency;
 mod lists;
 mod modes;
+mod overload;
 mod rate_limits;
 mod transports;
 
@@ -22,7 +23,8 @@ use prometheus_client::registry::Registry;
 use throng_protocol::cluster::{BUILD, NEWEST_VERSION};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Shed;
-use throng_protocol::ids::{EdgeId, Region};
+use throng_protocol::ids::{AppId, EdgeId, Region};
+use throng_transport::overload::{Overloads, Queue};
 use throng_transport::{HandedCounts, HandshakeCounts, Lifetime};
 
 use crate::refused::Refused;
@@ -119,8 +121,7 @@ metrics! {
         pub redirects: Counter = "upstream_redirects",
         /// Request attempts that a core node did not answer.
         pub upstream_failures: Counter = "upstream_failures",
-        /// Requests that a fair queue refused under overload, by queue: lane, catch_up, cache_fill or revalidation.
-        shed: Family<[(&'static str, &'static str); 1], Counter> = "shed_requests",
+        pub overloads: Overloads,
         /// Requests to core nodes for lists, inboxes, groups and unread counts of users.
         pub list_requests: Counter = "list_requests",
         pub lists: ListCounts = nested,
@@ -136,12 +137,17 @@ metrics! {
 
 impl Metrics {
     /// Counts a request that a fair queue has shed, and returns its refusal.
-    pub fn shed(&self, queue: &'static str, reason: Shed) -> Refused {
-        self.shed.get_or_create(&[("queue", queue)]).inc();
+    pub fn overloaded(&self, queue: Queue, app: Option<&AppId>, reason: Shed) -> Refused {
+        self.overloads.record(queue, app);
         Refused::new(
             Code::Overloaded,
             format!("too many requests are pending on this edge: {reason}"),
         )
+    }
+
+    /// Like [`Self::overloaded`], for a lane whose node and app the caller does not name.
+    pub fn shed(&self, _queue: &'static str, reason: Shed) -> Refused {
+        self.overloaded(Queue::Lane(throng_protocol::ids::NodeId(0)), None, reason)
     }
 
     /// Sets the metrics that identify this edge and its build.
@@ -239,6 +245,7 @@ impl Metrics {
             self.level.clone(),
         );
         self.register(registry.sub_registry_with_prefix("throng_gateway"));
+        registry.register_collector(Box::new(overload::OverloadMetrics(self.overloads.clone())));
         registry
     }
 }

@@ -2,6 +2,7 @@
 //! that all processes share.
 
 mod certificates;
+mod overload;
 pub(super) mod placement;
 mod storage;
 mod traffic;
@@ -231,11 +232,7 @@ impl Metrics {
             "Commands proposed to Raft",
             m.counters.proposals.clone(),
         );
-        r.register(
-            "throng_core_shed_requests",
-            "Requests that a fair queue refused under overload, by queue: commit or history",
-            m.counters.shed.clone(),
-        );
+        r.register_collector(Box::new(overload::OverloadMetrics(m.counters.overloads.clone())));
         r.register(
             "throng_core_appended_messages",
             "Messages appended as leader",

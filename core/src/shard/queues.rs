@@ -9,6 +9,7 @@ use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Shed};
 use throng_protocol::ids::ShardId;
+use throng_transport::overload::Queue;
 use throng_transport::{FairGate, Permit};
 use tokio::time::Instant;
 
@@ -59,9 +60,12 @@ impl Queues {
             self.writers.record(flow.owner());
             cost = 1 + bytes / COMMIT_UNIT_BYTES;
         }
-        let contended = || flow.inspect(|_| self.was_full.store(true, Ordering::Relaxed));
+        let contended = || {
+            flow.clone()
+                .inspect(|_| self.was_full.store(true, Ordering::Relaxed))
+        };
         let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, contended).await;
-        turn.map_err(|reason| self.shed("commit", reason))
+        turn.map_err(|reason| self.shed(Queue::Commit(self.shard), flow.as_ref(), reason))
     }
 
     /// Whether a proposal that has its turn may wait for a larger batch. Large ones may not: a few of them would hold the commit
@@ -89,17 +93,18 @@ impl Queues {
 
     /// Waits for the turn of a history read.
     pub async fn read_turn(&self, flow: impl FnOnce() -> Option<Flow>) -> Result<Permit<'_>, Refusal> {
-        let turn = self.reads.enter(1, QUEUE_WAIT_MAX, flow).await;
-        let turn = turn.map_err(|reason| self.shed("history", reason))?;
+        let mut queued = None;
+        let contended = || flow().inspect(|flow| queued = Some(flow.clone()));
+        let turn = self.reads.enter(1, QUEUE_WAIT_MAX, contended).await;
+        let turn = turn.map_err(|reason| self.shed(Queue::History(self.shard), queued.as_ref(), reason))?;
         // A read is synchronous. Without this, the reads that one quorum round releases would wait in the runtime's FIFO queue
         // instead of this one, ahead of other apps' reads and commits.
         tokio::task::yield_now().await;
         Ok(turn)
     }
 
-    fn shed(&self, queue: &str, reason: Shed) -> Refusal {
-        let labels = vec![("queue".to_owned(), queue.to_owned())];
-        self.counters.shed.get_or_create(&labels).inc();
+    fn shed(&self, queue: Queue, flow: Option<&Flow>, reason: Shed) -> Refusal {
+        self.counters.overloads.record(queue, flow.map(Flow::owner));
         let text = format!("too many requests are pending on shard {}: {reason}", self.shard);
         refused(Code::Overloaded, text)
     }

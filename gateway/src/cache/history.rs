@@ -23,6 +23,7 @@ use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::model::EntryKind;
 use throng_transport::FairGate;
+use throng_transport::overload::Queue;
 use tokio::time::{Instant, timeout_at};
 
 pub use store::PageStore;
@@ -128,7 +129,8 @@ impl HistoryCache {
             Some(_) => (None, by),
             None => {
                 let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info)).await;
-                let turn = turn.map_err(|reason| self.metrics.shed("catch_up", reason))?;
+                let turn =
+                    turn.map_err(|reason| self.metrics.overloaded(Queue::CatchUp, Some(&info.app), reason))?;
                 // A catch-up read gets a new deadline, so that its wait in the queue does not count.
                 (Some(turn), Deadline::start())
             }
@@ -329,7 +331,8 @@ impl HistoryCache {
     ) -> Result<Arc<Kept>, Refused> {
         // Limit the wait in the queue: beyond `PAGE_FILL_WAIT_MAX`, a direct read on a core node is faster.
         let turn = self.reads.enter(1, PAGE_FILL_WAIT_MAX, || flow_of(info)).await;
-        let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
+        let _turn =
+            turn.map_err(|reason| self.metrics.overloaded(Queue::CacheFill, Some(&info.app), reason))?;
         if let Some(shorter) = shorter {
             let rest = self.stretch(info, unit.epoch, shorter.rest(unit)).await?;
             if let Some(longer) = shorter.with(rest, unit) {

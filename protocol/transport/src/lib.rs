@@ -63,6 +63,9 @@ mod origins;
 #[doc(hidden)]
 pub mod os_limits;
 #[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod overload;
+#[cfg(feature = "server")]
 pub mod pool;
 mod quic;
 #[cfg(feature = "server")]

@@ -12,7 +12,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
-use throng_transport::FairGate;
+use throng_transport::{FairGate, overload};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -151,7 +151,10 @@ impl Revalidator {
         let shard = info.shard;
         let gate = Arc::clone(&self.shards.lock().entry(shard).or_default().gate);
         let turn = gate.enter(1, by.remaining(), || flow_of(info)).await;
-        let _turn = turn.map_err(|reason| self.metrics.shed("revalidation", reason))?;
+        let _turn = turn.map_err(|reason| {
+            self.metrics
+                .overloaded(overload::Queue::Revalidation, Some(&info.app), reason)
+        })?;
         loop {
             let (place, refusal) = self.ask(shard, asked.clone(), grant.cloned(), by).await?;
             let Some(refusal) = refusal else {

@@ -1,0 +1,222 @@
+//! Counts the work that a process sheds, by queue and app, in a sliding window.
+//!
+//! Edges and core nodes export the counts as metrics, from which `throng ctl status` and the alerts report an overload.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use throng_protocol::ids::{AppId, NodeId, ShardId};
+use tokio::time::Instant;
+
+/// How long a refusal counts as recent.
+pub const WINDOW: Duration = Duration::from_secs(10);
+
+/// The step by which the window slides.
+const BUCKET: Duration = Duration::from_secs(1);
+
+/// The apps that one queue tells apart within a bucket. An app that causes an overload is almost always among the first.
+const COUNTED_APPS_MAX: usize = 64;
+
+/// The apps of one queue that get a series of their own.
+const NAMED_APPS_MAX: usize = 3;
+
+/// The queue or budget that was full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Queue {
+    /// An edge's requests to this core node.
+    Lane(NodeId),
+    /// An edge's reads for subscribers behind the ring.
+    CatchUp,
+    /// An edge's reads into its history cache.
+    CacheFill,
+    /// An edge's revalidations of cached pages.
+    Revalidation,
+    /// An edge's new connections.
+    Handshake,
+    /// An edge's memory budget.
+    Memory,
+    /// The requests that a core node has received and not yet started.
+    Requests,
+    /// A shard leader's proposals.
+    Commit(ShardId),
+    /// A shard leader's history reads.
+    History(ShardId),
+    ServerApi,
+    /// The calls of a pre-send hook.
+    Hook,
+    FileStore,
+    Search,
+}
+
+impl Queue {
+    /// The label `queue`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Lane(_) => "lane",
+            Self::CatchUp => "catch_up",
+            Self::CacheFill => "cache_fill",
+            Self::Revalidation => "revalidation",
+            Self::Handshake => "handshake",
+            Self::Memory => "memory",
+            Self::Requests => "requests",
+            Self::Commit(_) => "commit",
+            Self::History(_) => "history",
+            Self::ServerApi => "server_api",
+            Self::Hook => "hook",
+            Self::FileStore => "file_store",
+            Self::Search => "search",
+        }
+    }
+
+    /// The label `target`; empty if the process has only one such queue.
+    fn target(self) -> String {
+        match self {
+            Self::Lane(node) => format!("core-{node}"),
+            Self::Commit(shard) | Self::History(shard) => format!("shard {shard}"),
+            _ => String::new(),
+        }
+    }
+}
+
+/// The labels and the value of a time series.
+pub type Series = (Vec<(&'static str, String)>, u64);
+
+/// The refusals of one process. Clones share their counts.
+#[derive(Debug, Clone, Default)]
+pub struct Overloads(Arc<Mutex<Counts>>);
+
+#[derive(Debug, Default)]
+struct Counts {
+    totals: BTreeMap<&'static str, u64>,
+    /// Oldest first, each with its start.
+    buckets: VecDeque<(Instant, BTreeMap<Queue, Refusals>)>,
+}
+
+#[derive(Debug, Default)]
+struct Refusals {
+    all: u64,
+    by_app: BTreeMap<AppId, u64>,
+}
+
+impl Overloads {
+    /// Counts one refusal. `app` is `None` where it is unknown, as before a login.
+    pub fn record(&self, queue: Queue, app: Option<&AppId>) {
+        self.record_many(queue, app, 1);
+    }
+
+    pub fn record_many(&self, queue: Queue, app: Option<&AppId>, count: u64) {
+        if count == 0 {
+            return;
+        }
+        let now = Instant::now();
+        let mut counts = self.0.lock();
+        *counts.totals.entry(queue.name()).or_default() += count;
+        let buckets = &mut counts.buckets;
+        if buckets.back().is_none_or(|(start, _)| now >= *start + BUCKET) {
+            buckets.retain(|(start, _)| now < *start + WINDOW);
+            buckets.push_back((now, BTreeMap::new()));
+        }
+        let (_, bucket) = buckets.back_mut().expect("there is a current bucket");
+        let refusals = bucket.entry(queue).or_default();
+        refusals.all += count;
+        let Some(app) = app else { return };
+        if let Some(counted) = refusals.by_app.get_mut(app) {
+            *counted += count;
+        } else if refusals.by_app.len() < COUNTED_APPS_MAX {
+            refusals.by_app.insert(app.clone(), count);
+        }
+    }
+
+    /// All refusals since the start, by `queue`.
+    pub fn totals(&self) -> Vec<Series> {
+        let counts = self.0.lock();
+        let totals = counts.totals.iter();
+        totals
+            .map(|(queue, count)| (vec![("queue", (*queue).to_owned())], *count))
+            .collect()
+    }
+
+    /// The refusals within [`WINDOW`], by `queue`, `target` and `app`. The apps with most refusals are named; the rest has an empty `app`.
+    pub fn recent(&self) -> Vec<Series> {
+        let mut series = Vec::new();
+        for (queue, mut rest) in self.merged() {
+            let labels = |app| {
+                vec![
+                    ("queue", queue.name().to_owned()),
+                    ("target", queue.target()),
+                    ("app", app),
+                ]
+            };
+            for _ in 0..NAMED_APPS_MAX {
+                let top = rest.by_app.iter().max_by_key(|(_, count)| **count);
+                let Some((app, count)) = top.map(|(app, count)| (app.clone(), *count)) else {
+                    break;
+                };
+                series.push((labels(app.as_str().to_owned()), count));
+                rest.by_app.remove(&app);
+                rest.all -= count;
+            }
+            if rest.all > 0 {
+                series.push((labels(String::new()), rest.all));
+            }
+        }
+        series
+    }
+
+    fn merged(&self) -> BTreeMap<Queue, Refusals> {
+        let (now, counts) = (Instant::now(), self.0.lock());
+        let recent = counts.buckets.iter().filter(|(start, _)| now < *start + WINDOW);
+        let mut merged = BTreeMap::<Queue, Refusals>::new();
+        for (queue, refusals) in recent.flat_map(|(_, bucket)| bucket) {
+            let sum = merged.entry(*queue).or_default();
+            sum.all += refusals.all;
+            for (app, count) in &refusals.by_app {
+                *sum.by_app.entry(app.clone()).or_default() += count;
+            }
+        }
+        merged
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_busiest_of_many_apps_is_named_until_its_refusals_leave_the_window() {
+        let (overloads, queue) = (Overloads::default(), Queue::Lane(NodeId(2)));
+        let news = AppId::new("news").unwrap();
+        for _ in 0..30 {
+            tokio::time::advance(BUCKET).await;
+            for other in 0..200 {
+                overloads.record(queue, Some(&AppId::new(&format!("app-{other}")).unwrap()));
+                overloads.record_many(queue, Some(&news), 2);
+            }
+        }
+        let recent = overloads.recent();
+        let labels = [("queue", "lane"), ("target", "core-2"), ("app", "news")];
+        assert_eq!(
+            recent[0],
+            (
+                labels.map(|(name, value)| (name, value.to_owned())).to_vec(),
+                4_000
+            )
+        );
+        let counts: Vec<u64> = recent.iter().map(|(_, count)| *count).collect();
+        assert_eq!(counts, [4_000, 10, 10, 1_980]);
+        let sizes: Vec<usize> = overloads
+            .0
+            .lock()
+            .buckets
+            .iter()
+            .map(|(_, bucket)| bucket[&queue].by_app.len())
+            .collect();
+        assert_eq!(sizes, [COUNTED_APPS_MAX; 10]);
+
+        tokio::time::advance(WINDOW).await;
+        assert!(overloads.recent().is_empty());
+        assert_eq!(overloads.totals()[0].1, 18_000);
+    }
+}
