@@ -21,6 +21,7 @@ mod clock;
 mod config;
 mod limits;
 mod live;
+mod memory;
 mod metrics;
 mod node;
 mod refused;

@@ -217,6 +217,31 @@ pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
 /// Bytes that a session writes for one channel before the next channel gets its turn.
 pub(crate) const TURN_BYTES: usize = 64 * 1024;
 
+/// A session's send window once half of the memory budget is in use: 640 KB/s at a round trip of 100 ms.
+pub(crate) const SEND_WINDOW_TIGHT: usize = 64 * 1024;
+
+/// The same from three quarters. It still holds the four datagrams after which a client acknowledges at once.
+pub(crate) const SEND_WINDOW_CRITICAL: usize = 8 * 1024;
+
+/// The mean interval at which a waiting session checks whether the memory pressure has fallen. A notification would wake all at once.
+pub(crate) const SEND_WINDOW_POLL: Duration = Duration::from_millis(500);
+
+/// The interval of checks for stalled readers: about the time in which a closed connection frees its buffers.
+pub(crate) const MEMORY_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The sweeps without progress after which a reader is stalled: several retransmissions on an intercontinental path.
+pub(crate) const STALLED_SWEEPS: u32 = 3;
+
+/// How long a shortage of memory counts as recent: until its stalled readers have returned and caught up.
+pub(crate) const SHORTAGE_HOLD: Duration = Duration::from_secs(120);
+
+/// During a shortage, catch-up fills the history cache only in channels with this many subscribers. With fewer, the cache would take the
+/// memory that eviction has freed, and save few reads.
+pub(crate) const CACHED_CATCH_UP_SUBSCRIBERS: usize = 100;
+
+/// The retry delay of a history read while the memory budget is exhausted: one sweep.
+pub(crate) const MEMORY_RETRY_MS: u32 = 1_000;
+
 /// How long one pass of a delivery round can wait and run before the edge counts as overloaded: two notice intervals.
 pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);
 

@@ -19,7 +19,9 @@ use crate::cache::Caches;
 use crate::cache::directory::Directory;
 use crate::clock::Clock;
 use crate::config::GatewayConfig;
+use crate::memory::Memory;
 use crate::metrics::Metrics;
+use crate::settings::GatewaySettings;
 use crate::upstream::Upstream;
 use channels::Channels;
 use lists::{Budget, Lists};
@@ -44,18 +46,23 @@ impl Live {
         clock: Clock,
         upstream: &Arc<Upstream>,
         caches: &Caches,
-        list_requests_per_second: u32,
+        settings: &GatewaySettings,
         metrics: &Metrics,
     ) -> Self {
         let channels = Channels::new(
             clock,
             config.limits.ring(),
+            Memory::new(
+                settings.memory_budget_bytes,
+                metrics.memory.clone(),
+                metrics.overloads.clone(),
+            ),
             Arc::clone(upstream),
             Arc::clone(&caches.directory),
             Arc::clone(&caches.history),
             metrics.clone(),
         );
-        let list_budget = Budget::new(list_requests_per_second, metrics.lists.clone());
+        let list_budget = Budget::new(settings.list_requests_per_second, metrics.lists.clone());
         let place = EdgePlace {
             region: config.region.clone(),
             address: config.address(),

@@ -8,6 +8,7 @@ mod history;
 mod inbox;
 mod latency;
 mod lists;
+mod memory;
 mod modes;
 mod overload;
 mod rate_limits;
@@ -39,6 +40,7 @@ use rate_limits::RateLimitCounts;
 pub(crate) use core_nodes::LinkStats;
 pub(crate) use history::PageCounts;
 pub(crate) use lists::ListCounts;
+pub(crate) use memory::MemoryCounts;
 pub(crate) use modes::BusyChannel;
 pub(crate) use rate_limits::LimitOutcome;
 
@@ -112,6 +114,7 @@ metrics! {
         pub held_back: Counter = "sessions_held_back",
         /// Bytes held by all rings.
         pub ring_bytes: Gauge = "ring_bytes",
+        pub memory: MemoryCounts = nested,
         core_nodes: CoreNodes = nested,
         /// Feeds reopened.
         pub refollows: Counter = "refollows",

@@ -17,6 +17,9 @@ pub const CONNECTIONS_MAX: usize = 100_000;
 /// Smallest disk cache: eviction works in blocks, and needs several of them.
 const PAGE_DISK_BYTES_MIN: u64 = 64 * MIB;
 
+/// Smallest memory budget: a few frames of the largest size.
+const MEMORY_BUDGET_BYTES_MIN: usize = MIB as usize;
+
 const MIB: u64 = 1024 * 1024;
 
 settings! {
@@ -25,6 +28,9 @@ settings! {
     pub struct GatewaySettings {
         /// Maximum number of concurrent client connections. Further clients are refused and try another edge.
         connections_max: usize = CONNECTIONS_MAX => Live;
+        /// Memory budget of hot rings and send buffers, in bytes, at least 1 MiB. Unset: a quarter of the machine's memory, or of the
+        /// cgroup's limit if that is lower. Connections and the history cache need memory in addition.
+        memory_budget_bytes: Option<usize> = None => Restart, commented(1073741824);
         /// Number of worker threads for clients, each with its own socket (`SO_REUSEPORT`), at most 64. Unset: one per CPU core.
         ///
         /// More than one worker needs Linux. Under `throng up`, an edge has as many workers as runtime threads.
@@ -117,6 +123,14 @@ impl GatewaySettings {
         if !(1..=WORKERS_MAX).contains(&self.workers.unwrap_or(1)) {
             return Err(format!(
                 "workers must be between 1 and {WORKERS_MAX} on this system"
+            ));
+        }
+        if self
+            .memory_budget_bytes
+            .is_some_and(|bytes| bytes < MEMORY_BUDGET_BYTES_MIN)
+        {
+            return Err(format!(
+                "memory_budget_bytes must be {MEMORY_BUDGET_BYTES_MIN} or more"
             ));
         }
         if self.apps.as_ref().is_some_and(Vec::is_empty) {

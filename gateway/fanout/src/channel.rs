@@ -12,6 +12,7 @@
 //! a fence caps its user's older subscriptions at its position before any later entry is delivered.
 
 mod delay;
+mod memory;
 mod pacing;
 mod retention;
 mod signals;
@@ -30,6 +31,7 @@ use crate::copies::Copies;
 use crate::effect::Effect;
 use crate::fences::{Fences, GrantCheck, Rights};
 use crate::frames;
+use crate::meter::Meter;
 use crate::pacer::{Pacer, Source};
 use crate::partition::{Partitions, Seat, WorkerNumber};
 use crate::policy::Mode;
@@ -58,6 +60,7 @@ struct Open {
 pub struct ChannelFanout {
     channel: ChannelNumber,
     limits: RingLimits,
+    meter: Meter,
     open: Option<Open>,
     fences: Fences,
     partitions: Partitions,
@@ -80,6 +83,7 @@ impl ChannelFanout {
         Self {
             channel,
             limits,
+            meter: Meter::default(),
             open: None,
             fences: Fences::default(),
             partitions: Partitions::default(),
@@ -129,7 +133,7 @@ impl ChannelFanout {
             }
             Some(_) => return self.on_reset(epoch, head, fences, effects),
             None => {
-                let ring = Ring::new(self.limits, from);
+                let ring = Ring::metered(self.limits, from, self.meter.clone());
                 self.open = Some(Open {
                     epoch,
                     ring,
@@ -157,7 +161,7 @@ impl ChannelFanout {
         }
         // Must precede the new ring: fences are only known to be complete up to the old ring's head.
         self.lapse_if_unknown(fences, effects);
-        let ring = Ring::new(self.limits, head);
+        let ring = Ring::metered(self.limits, head, self.meter.clone());
         // A refetch in flight still completes, and there must be only one at a time.
         let refetching = self.open.as_ref().is_some_and(|open| open.refetching);
         let known = self

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use throng_protocol::ids::Seq;
 
+use crate::meter::Meter;
 use crate::ring::Revision;
 
 /// The cache's size limit, which a single frame may exceed. It covers the frames that most sessions of a round take next.
@@ -64,7 +65,7 @@ impl Copies {
     }
 
     /// This worker's copy of an entry's frame, made on first use.
-    pub(crate) fn of(&mut self, seq: Seq, frame: &Bytes) -> Bytes {
+    pub(crate) fn of(&mut self, seq: Seq, frame: &Bytes, meter: &Meter) -> Bytes {
         if self.shared {
             return frame.clone();
         }
@@ -76,7 +77,7 @@ impl Copies {
         if let Some((_, copy)) = self.held.get(index).filter(|(held, _)| *held == seq) {
             return copy.clone();
         }
-        let copy = Bytes::copy_from_slice(frame);
+        let copy = meter.track(Bytes::copy_from_slice(frame));
         self.held.insert(index, (seq, copy.clone()));
         self.bytes += copy.len();
         while self.bytes > HELD_BYTES_MAX && self.held.len() > 1 {

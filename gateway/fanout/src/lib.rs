@@ -19,6 +19,7 @@ mod copies;
 mod effect;
 mod fences;
 mod frames;
+mod meter;
 mod pacer;
 mod partition;
 mod policy;
@@ -33,6 +34,8 @@ pub use copies::Copies;
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};
 pub use frames::{annotated_entry, client_entry, empty};
+#[doc(hidden)]
+pub use meter::{Charge, Meter, footprint, guarded};
 pub use pacer::Deliveries;
 pub use partition::{Seat, WorkerNumber};
 pub use policy::{COALESCE_INTERVAL_MS, COALESCE_RATE, COALESCE_SUBSCRIBERS, Mode, NOTICE_INTERVAL_MS};

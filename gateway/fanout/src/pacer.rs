@@ -123,6 +123,12 @@ impl Pacer {
         self.coalesced.active && self.coalesced.released < head
     }
 
+    /// Drops the batches of evicted entries.
+    pub fn evict_batches(&mut self, ring: &Ring) {
+        self.coalesced.batches.evict(ring);
+        self.notices.batches.evict(ring);
+    }
+
     /// Switches modes and makes the releases that are due. Returns whether anything was released.
     pub fn update(&mut self, now_ms: u64, ring: &Ring, conditions: Conditions) -> bool {
         // `readable` is the last entry that subscribers could read before this update, unless they were waiting for a notice.

@@ -7,6 +7,7 @@ use throng_protocol::ids::{Epoch, Seq, Ts, UserNumber};
 use throng_protocol::model::EntryKind;
 
 use crate::copies::Copies;
+use crate::meter::{Meter, footprint};
 use crate::subscription::Frames;
 
 /// The default byte limit of a ring: one second of 2,000 frames of 256 bytes, or two frames of the maximum size.
@@ -87,11 +88,17 @@ pub struct Ring {
     /// The number of frames replaced so far.
     replaced: u64,
     slots: VecDeque<Slot>,
+    /// Counts these frames, and those derived from them.
+    pub(crate) meter: Meter,
 }
 
 impl Ring {
     /// An empty ring whose first entry will be the one after `head`.
     pub fn new(limits: RingLimits, head: Seq) -> Self {
+        Self::metered(limits, head, Meter::default())
+    }
+
+    pub(crate) fn metered(limits: RingLimits, head: Seq, meter: Meter) -> Self {
         Self {
             limits,
             base: head,
@@ -99,6 +106,7 @@ impl Ring {
             bytes: 0,
             replaced: 0,
             slots: VecDeque::new(),
+            meter,
         }
     }
 
@@ -138,10 +146,14 @@ impl Ring {
         kind: EntryKind,
         target: Seq,
         frame: Bytes,
-        private: Option<Box<Private>>,
+        mut private: Option<Box<Private>>,
     ) {
         debug_assert!(seq > self.head, "entries are added in order");
         self.head = seq;
+        let frame = self.meter.track(frame);
+        if let Some(private) = &mut private {
+            private.frame = self.meter.track(std::mem::take(&mut private.frame));
+        }
         let slot = Slot {
             seq,
             ts,
@@ -175,6 +187,20 @@ impl Ring {
         }
     }
 
+    pub(crate) fn footprint(&self) -> usize {
+        footprint(self.slots.len(), self.bytes)
+    }
+
+    /// Evicts the oldest entries until the footprint is at most `bytes`.
+    pub(crate) fn trim(&mut self, bytes: usize) {
+        while self.footprint() > bytes
+            && let Some(oldest) = self.slots.front()
+        {
+            self.keep_from(oldest.seq.next());
+        }
+        self.slots.shrink_to(self.slots.len() * 2);
+    }
+
     pub(crate) fn replaced(&self) -> u64 {
         self.replaced
     }
@@ -199,8 +225,8 @@ impl Ring {
                 let before = slot.bytes();
                 // The placeholder of a targeted entry has no content to remove.
                 match &mut slot.private {
-                    Some(private) => private.frame = new(&private.frame),
-                    None => slot.frame = new(&slot.frame),
+                    Some(private) => private.frame = self.meter.track(new(&private.frame)),
+                    None => slot.frame = self.meter.track(new(&slot.frame)),
                 }
                 self.bytes = self.bytes - before + slot.bytes();
                 self.replaced += 1;
@@ -234,7 +260,7 @@ impl Ring {
             last = slot.seq;
             frames.push(match private {
                 Some(private) => private.frame.clone(),
-                None => copies.of(slot.seq, &slot.frame),
+                None => copies.of(slot.seq, &slot.frame, &self.meter),
             });
         }
         Some((frames, last))

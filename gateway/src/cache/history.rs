@@ -110,8 +110,7 @@ impl HistoryCache {
         by: Deadline,
     ) -> Result<Page, Refused> {
         // A read of one entry only probes the log, and bypasses the cache.
-        let is_history = ask.limit > 1;
-        if is_history
+        if ask.limit > 1
             && let Some(store) = &self.store
             && self.should_cache(store, info.number, &ask)
         {
@@ -125,6 +124,17 @@ impl HistoryCache {
                 Err(refused) => return Err(refused),
             }
         }
+        self.uncached_page(info, ask, by).await
+    }
+
+    /// Like [`Self::page`], but always from a core node.
+    pub async fn uncached_page(
+        &self,
+        info: &ChannelInfo,
+        ask: PageQuery,
+        by: Deadline,
+    ) -> Result<Page, Refused> {
+        let is_history = ask.limit > 1;
         let (_turn, by) = match ask.grant {
             Some(_) => (None, by),
             None => {

@@ -1,6 +1,7 @@
 //! The registry of followed channels: one feed per channel, shared by all subscribed sessions of this edge.
 
 mod channel;
+mod eviction;
 mod feed;
 mod lane;
 mod overload;
@@ -28,6 +29,7 @@ use crate::cache::directory::Directory;
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::limits::{BUSIEST_CHANNELS_MAX, HEAD_READS_MAX, POLICY_READS_MAX};
+use crate::memory::Memory;
 use crate::metrics::{BusyChannel, Metrics, gauge};
 use crate::upstream::Upstream;
 use lane::Lanes;
@@ -38,6 +40,7 @@ use overload::Overload;
 pub(crate) struct Channels {
     clock: Clock,
     limits: RingLimits,
+    pub memory: Arc<Memory>,
     upstream: Arc<Upstream>,
     directory: Arc<Directory>,
     history: Arc<HistoryCache>,
@@ -59,6 +62,7 @@ impl Channels {
     pub fn new(
         clock: Clock,
         limits: RingLimits,
+        memory: Memory,
         upstream: Arc<Upstream>,
         directory: Arc<Directory>,
         history: Arc<HistoryCache>,
@@ -67,6 +71,7 @@ impl Channels {
         Self {
             clock,
             limits,
+            memory: Arc::new(memory),
             lanes: Lanes::new(Arc::clone(&upstream)),
             upstream,
             directory,
@@ -142,6 +147,7 @@ impl Channels {
         self.metrics.modes.set_busiest(&busy);
         let overloaded = self.overload.is_set(self.clock.now_ms());
         self.metrics.modes.overloaded.set(overloaded.into());
+        self.memory.observe();
         self.metrics.ring_bytes.set(gauge(bytes));
         self.metrics.subscriptions.set(gauge(subscribers));
         self.metrics
@@ -162,7 +168,12 @@ impl Channels {
 
     fn forget(&self, channel: ChannelNumber) {
         let mut followed = self.followed.lock();
-        followed.remove(&channel);
+        let removed = followed.remove(&channel);
         self.metrics.channels.set(gauge(followed.len()));
+        drop(followed);
+        // A stalled session may keep the channel in its queue, where no eviction would find it.
+        if let Some(channel) = removed {
+            channel.trim(0);
+        }
     }
 }

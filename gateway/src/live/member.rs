@@ -15,6 +15,7 @@ use super::inbox::LiveInbox;
 use super::lists::{Revocation, Watch};
 use crate::cache::directory::Identity;
 use crate::cache::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin, Reservation, Retries};
+use crate::memory::SendWindow;
 use crate::metrics::LimitOutcome;
 
 /// A member's path to its client, which the session layer implements.
@@ -25,6 +26,9 @@ pub(crate) trait Sink: Receiver {
     fn own_signal(&self, id: u64);
     /// Ends all deliveries, before the last frames of the control stream.
     fn stop(&self);
+
+    /// Charges the session's writes to the memory budget.
+    fn window(&self) -> &SendWindow;
 }
 
 /// The result of reserving a slot for a subscription.

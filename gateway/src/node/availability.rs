@@ -3,7 +3,7 @@
 //!
 //! An edge that has lost the core keeps its clients, since it may recover at any moment, and sends them the
 //! list of other edges. It refuses new handshakes as long as another edge exists, so that a client racing
-//! several edges connects to a healthy one.
+//! several edges connects to a healthy one. An edge that is short of memory refuses them too, but notifies no client.
 
 use std::sync::Arc;
 
@@ -21,16 +21,23 @@ pub(super) async fn keep(
 ) {
     let mut cut_off = state.upstream.cut_off();
     cut_off.mark_changed();
+    let mut is_full = state.live.channels.memory.refuses.subscribe();
+    let mut redirects = false;
     loop {
         tokio::select! {
             Ok(()) = cut_off.changed() => {}
             Ok(()) = others.changed() => {}
+            Ok(()) = is_full.changed() => {
+                workers.pause_new(redirects || *is_full.borrow());
+                continue;
+            }
             else => return,
         }
         let serves = !*cut_off.borrow_and_update();
         let edges = Arc::clone(&others.borrow_and_update());
         // Refuse new connections before notifying clients: those that reconnect may try this edge too.
-        workers.pause_new(!serves && !edges.is_empty());
+        redirects = !serves && !edges.is_empty();
+        workers.pause_new(redirects || *is_full.borrow());
         tracing::debug!(serves, "notifying clients of this edge's availability");
         let reason = match serves {
             true => "",

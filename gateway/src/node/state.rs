@@ -70,8 +70,7 @@ impl State {
         let pool = ClusterPool::new(Arc::clone(&process.endpoint));
         let upstream = Arc::new(Upstream::new(pool, config.cores.clone(), metrics.clone()));
         let caches = Caches::new(clock, &upstream, store, settings.connections_max, metrics);
-        let list_rate = settings.list_requests_per_second;
-        let live = Arc::new(Live::new(config, clock, &upstream, &caches, list_rate, metrics));
+        let live = Arc::new(Live::new(config, clock, &upstream, &caches, &settings, metrics));
         let caches = Arc::new(caches);
         let sessions = Arc::new(session::Context {
             name: config.name(),

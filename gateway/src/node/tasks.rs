@@ -62,6 +62,7 @@ pub(super) fn start_for_state(
     start(|s| s.live.lists.run().boxed());
     start(|s| s.live.lists.budget().run(s.process.settings.subscribe()).boxed());
     start(|s| s.live.lists.poll_management(&s.live.presence).boxed());
+    start(|s| s.live.channels.enforce_budget().boxed());
     start(|s| s.live.profiles.run().boxed());
     start(|s| erasures::follow(s.process.clock, &s.upstream, &s.caches, &s.live).boxed());
 }

@@ -34,9 +34,10 @@ use super::{Context, Worker};
 use crate::cache::auth::{KeyWatch, check_served};
 use crate::cache::directory::Opens;
 use crate::clock::Clock;
-use crate::limits::{CLOSE_GRACE, CONTROL_PRIORITY, TURN_STEPS_MAX};
+use crate::limits::{CLOSE_GRACE, CONTROL_PRIORITY, MEMORY_RETRY_MS, TURN_STEPS_MAX};
 use crate::live::lists::{Notification, Revocation, Watch};
 use crate::live::member::Member;
+use crate::memory::Pressure;
 use crate::refused::Refused;
 use crate::requests::{Answer, Requests};
 
@@ -360,7 +361,7 @@ impl Connection {
                     self.context.metrics.requested(request.name());
                     let wait_ms = self.budget.request(self.clock.now_ms(), &request);
                     self.hold_back(wait_ms);
-                    if self.is_over_rate(&request) {
+                    if self.is_over_rate(&request) || self.lacks_memory(&request) {
                         continue;
                     }
                     if let Some(requests) = &self.requests {
@@ -384,6 +385,13 @@ impl Connection {
             self.unwritten = std::iter::from_fn(|| self.session.poll_transmit()).collect();
             if self.unwritten.is_empty() {
                 break;
+            }
+            if let Some(requests) = &self.requests {
+                requests
+                    .member
+                    .egress
+                    .window()
+                    .charge_private(&mut self.unwritten);
             }
             if !self
                 .writer
@@ -488,6 +496,19 @@ impl Connection {
         self.session
             .error(signal.request, Code::Overloaded, text, wait_ms);
         true
+    }
+
+    /// Refuses a read of history while there is no memory for its page.
+    fn lacks_memory(&mut self, request: &ServerRequest) -> bool {
+        let is_refused = matches!(request, ServerRequest::History(_) | ServerRequest::Sync(_))
+            && self.context.live.channels.memory.pressure() == Pressure::Full;
+        if is_refused {
+            let text = "the edge is short of memory; retry after the given delay";
+            self.context.metrics.refused(Code::Overloaded);
+            self.session
+                .error(request.request(), Code::Overloaded, text, MEMORY_RETRY_MS);
+        }
+        is_refused
     }
 
     fn after(&mut self, request: u64, part: Part) {

@@ -3,7 +3,7 @@
 //! Only channels are queued, never messages. Writes that do not block happen in the worker's round. If a
 //! write would block, a dedicated task waits for the client while messages accumulate in the rings. Its next
 //! turn sends them as one batch, or reads pages if the ring has moved on. A stalled lane does not block other
-//! lanes.
+//! lanes, except under memory pressure, when all share one [`SendWindow`].
 
 mod queue;
 mod signals;
@@ -21,10 +21,11 @@ use throng_transport::{FrameWriter, Link, WriteError};
 use tokio::time::sleep;
 
 use super::{Context, Worker};
-use crate::limits::{BULK_PRIORITY, PAGE_RETRY, TURN_BYTES};
+use crate::limits::{BULK_PRIORITY, CACHED_CATCH_UP_SUBSCRIBERS, PAGE_RETRY, TURN_BYTES};
 use crate::live::channels::{Channel, Receiver};
 use crate::live::member::{Member, Sink};
 use crate::live::page;
+use crate::memory::{Pressure, SendWindow};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageQuery, jittered};
 use queue::Queue;
@@ -36,6 +37,7 @@ pub(crate) struct Egress {
     context: Arc<Context>,
     worker: Arc<Worker>,
     link: Arc<dyn Link>,
+    window: SendWindow,
     seat: Seat,
     member: Weak<Member>,
     me: Weak<Self>,
@@ -76,6 +78,7 @@ impl Egress {
         member: Weak<Member>,
     ) -> Arc<Self> {
         Arc::new_cyclic(|me| Self {
+            window: SendWindow::new(&context.live.channels.memory, &link),
             context,
             worker,
             link,
@@ -132,13 +135,18 @@ impl Egress {
             Ok(true) if more => self.note(channel),
             Ok(true) => {}
             Ok(false) => {
-                let Some(me) = self.me.upgrade() else { return };
-                lane.busy = true;
                 lane.backlog.push(channel);
-                let stream = lane.stream.take();
-                tokio::spawn(me.wait(number, stream, frames));
+                self.block(number, lane, frames);
             }
             Err(error) => self.fail(&error),
+        }
+    }
+
+    /// Hands a lane to a task.
+    fn block(&self, number: usize, lane: &mut Lane, frames: Frames) {
+        if let Some(me) = self.me.upgrade() {
+            lane.busy = true;
+            tokio::spawn(me.wait(number, lane.stream.take(), frames));
         }
     }
 
@@ -157,7 +165,8 @@ impl Egress {
                 self.catch_up(channel);
                 None
             }
-            Take::Chunk(chunk) => {
+            Take::Chunk(mut chunk) => {
+                self.window.charge_shared(&mut chunk.frames);
                 self.worker
                     .delivered
                     .add(chunk.frames.len(), total(&chunk.frames));
@@ -177,10 +186,13 @@ impl Egress {
                 return self.fail(&error);
             }
             frames = loop {
-                let next = self.next(number, &mut stream);
-                let Some(channel) = next.filter(|_| !self.is_stopped()) else {
+                let Some(channel) = self.next(number, &mut stream) else {
                     return;
                 };
+                self.window.opened().await;
+                if self.is_stopped() {
+                    return;
+                }
                 if let Some(frame) = channel.take_audience(self.seat) {
                     self.requeue(number, &channel);
                     break Frames::from_iter([frame]);
@@ -234,10 +246,12 @@ impl Egress {
 
     async fn pages(self: Arc<Self>, mut stream: Option<FrameWriter>) {
         while let Some(channel) = self.next_behind(&mut stream).filter(|_| !self.is_stopped()) {
+            self.window.opened().await;
             match self.page(&channel).await {
                 Ok(None) => self.note(&channel),
                 Ok(Some(mut frames)) => {
                     let bytes = total(&frames);
+                    self.window.charge_private(&mut frames);
                     let written = async {
                         let stream = opened(&mut stream, &*self.link, STREAM_BULK, BULK_PRIORITY).await?;
                         stream.write(&mut frames).await
@@ -282,17 +296,21 @@ impl Egress {
         let reservation = reserved.map_err(Refused::rate_limited)?;
         let info = channel.info();
         let ask = PageQuery::behind(from, PAGE_ENTRIES_MAX);
-        let page = self
-            .context
-            .caches
-            .history
-            .page(info, ask, None, Deadline::start())
-            .await;
+        let (history, memory) = (&self.context.caches.history, &self.context.live.channels.memory);
+        let page = match memory.is_short() && channel.subscribers() < CACHED_CATCH_UP_SUBSCRIBERS {
+            true => history.uncached_page(info, ask, Deadline::start()).await,
+            false => history.page(info, ask, None, Deadline::start()).await,
+        };
         if let Some(reservation) = reservation {
             reservation.release();
         }
         let page = page?;
         self.context.metrics.catch_up_pages.inc();
+        if memory.pressure() == Pressure::Full {
+            return Err(Refused::unavailable(
+                "the memory budget was exhausted during the read",
+            ));
+        }
         if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
             // The feed is about to report that the log was rebuilt.
             return Err(Refused::unavailable("the page is not contiguous with the ring"));
@@ -333,9 +351,12 @@ impl Receiver for Egress {
 
     fn is_ready(&self, channel: &Arc<Channel>) -> bool {
         let mut lanes = self.lanes.lock();
-        let Some((_, lane)) = lane_of(&mut *lanes, channel) else {
+        let Some((number, lane)) = lane_of(&mut *lanes, channel) else {
             return false;
         };
+        if !lane.busy && !self.window.is_open() {
+            self.block(number, lane, Frames::new());
+        }
         if lane.busy {
             lane.backlog.push(channel);
         }
@@ -375,6 +396,10 @@ impl Sink for Egress {
 
     fn own_signal(&self, id: u64) {
         self.suppress_signal(id);
+    }
+
+    fn window(&self) -> &SendWindow {
+        &self.window
     }
 
     fn stop(&self) {

@@ -22,6 +22,7 @@ mod history_cache;
 mod hot;
 mod list_budget;
 mod memberships;
+mod memory;
 mod mentions;
 mod metrics;
 mod notifications;

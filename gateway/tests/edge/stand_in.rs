@@ -113,6 +113,8 @@ pub struct State {
     pub pages: AtomicUsize,
     /// The number of reads that fill the edge's history cache.
     pub stretches: AtomicUsize,
+    /// Limits pages to one entry, as the core does for large bodies.
+    pub short_pages: AtomicBool,
     /// The number of requests that revalidate cached pages.
     pub revalidations: AtomicUsize,
     /// The number of `MetaRequest::App` lookups.
@@ -262,6 +264,11 @@ impl State {
     }
 
     fn page(&self, channel: ChannelNumber, anchor: Anchor, direction: Direction, limit: usize) -> Page {
+        let limit = if self.short_pages.load(Ordering::SeqCst) {
+            1
+        } else {
+            limit
+        };
         let logs = self.logs.lock();
         let oldest = self.oldest(channel);
         let log = logs.get(&channel).map(Vec::as_slice).unwrap_or_default();

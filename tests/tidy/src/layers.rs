@@ -20,8 +20,8 @@ pub const LAYERS: &[(&str, &[&str])] = &[
     (
         "gateway/src/",
         &[
-            "clock", "limits", "refused", "settings", "config", "metrics", "token", "upstream", "cache",
-            "live", "requests", "session", "node",
+            "clock", "limits", "refused", "settings", "config", "metrics", "memory", "token", "upstream",
+            "cache", "live", "requests", "session", "node",
         ],
     ),
     (

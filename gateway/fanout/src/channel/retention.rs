@@ -77,7 +77,7 @@ impl Open {
     pub(super) fn skip_removed(&mut self, limits: RingLimits, epoch: Epoch, prev: Seq) -> bool {
         let gone = epoch == self.epoch && prev > self.ring.head() && prev < self.oldest;
         if gone {
-            self.ring = Ring::new(limits, prev);
+            self.ring = Ring::metered(limits, prev, self.ring.meter.clone());
             self.known = self.known.max(prev);
         }
         gone

@@ -3,6 +3,7 @@ mod annotations;
 mod delay;
 mod fence_model;
 mod fences;
+mod memory;
 mod mode_model;
 mod modes;
 mod retention;

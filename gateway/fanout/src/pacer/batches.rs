@@ -31,7 +31,7 @@ impl Batch {
             .is_none_or(|(replaced, _)| *replaced != ring.replaced())
         {
             let merged = frames::merged(ring.between(self.prev, self.last).map(|slot| &slot.frame));
-            self.frame = merged.map(|frame| (ring.replaced(), frame));
+            self.frame = merged.map(|frame| (ring.replaced(), ring.meter.track(frame)));
         }
         self.frame.as_ref().map(|(_, frame)| frame.clone())
     }
@@ -42,9 +42,14 @@ impl Batch {
 pub(super) struct Batches(VecDeque<Batch>);
 
 impl Batches {
+    /// Drops the batches whose first entry has left the ring.
+    pub fn evict(&mut self, ring: &Ring) {
+        while self.0.pop_front_if(|batch| batch.prev < ring.base()).is_some() {}
+    }
+
     /// Adds the entries from `after` to the ring's head, split at the limits of a frame.
     pub fn add(&mut self, ring: &Ring, after: Seq) {
-        while self.0.pop_front_if(|batch| batch.prev < ring.base()).is_some() {}
+        self.evict(ring);
         let mut prev = after.max(ring.base());
         while prev < ring.head() {
             let (mut last, mut count, mut bytes) = (ring.head(), 0, 0);

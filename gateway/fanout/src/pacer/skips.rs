@@ -10,6 +10,7 @@ use throng_protocol::message::{Message, SkipReason, Skipped};
 use throng_protocol::model::EntryKind;
 
 use super::Source;
+use crate::meter::Meter;
 use crate::ring::readers;
 use crate::subscription::Frames;
 
@@ -96,11 +97,16 @@ impl Cached {
     }
 
     /// The frame and `next` in one shared buffer, so that a notice needs no allocation per subscriber.
-    fn join(&mut self, next: &Bytes) -> Bytes {
+    fn join(&mut self, next: &Bytes, meter: &Meter) -> Bytes {
         // The cache keeps its `Deliver` alive, so an equal address means the same frame.
         self.joined
             .take_if(|(deliver, _)| deliver.as_ptr() != next.as_ptr());
-        let join = || (next.clone(), [&self.frame[..], &next[..]].concat().into());
+        let join = || {
+            (
+                next.clone(),
+                meter.track([&self.frame[..], &next[..]].concat().into()),
+            )
+        };
         self.joined.get_or_insert_with(join).1.clone()
     }
 }
@@ -118,7 +124,7 @@ impl Skips {
         let cached = self.0.iter_mut().find(|cached| cached.range == range);
         let shared = cached.filter(|cached| cached.readers.binary_search(&reader).is_err());
         match (shared, frames.as_mut_slice()) {
-            (Some(shared), [only]) => *only = shared.join(only),
+            (Some(shared), [only]) => *only = shared.join(only, &source.ring.meter),
             (Some(shared), _) => frames.insert(0, shared.frame.clone()),
             (None, _) => frames.insert(0, Message::Skipped(range.summary(source, Some(reader))).encode()),
         }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::{
-    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Delay, Effect, Lag, Mode, Seat, SubscribeError,
-    Subscription, Take, ViewerReports, WorkerNumber,
+    Advance, Ask, AudienceFanout, ChannelFanout, Charge, Copies, Delay, Effect, Lag, Mode, Seat,
+    SubscribeError, Subscription, Take, ViewerReports, WorkerNumber,
 };
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
@@ -21,6 +21,7 @@ use throng_protocol::message::SubscribeOptions;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
+use super::eviction::Demand;
 use super::overload::Overload;
 use super::policy::PolicyPoll;
 use super::typing::PendingReport;
@@ -28,6 +29,7 @@ use super::{Channels, Receiver};
 use crate::cache::directory::Directory;
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
+use crate::memory::Memory;
 use crate::metrics::Metrics;
 use crate::upstream::{Deadline, Upstream};
 use latency::Unwritten;
@@ -83,6 +85,8 @@ pub(super) struct ChannelStats {
 #[derive(Debug)]
 struct Inner {
     fanout: ChannelFanout,
+    /// The ring's part of all rings' memory.
+    ring_charge: Charge,
     audience: AudienceFanout,
     viewer_reports: ViewerReports,
     /// The attached sessions of each worker.
@@ -126,6 +130,7 @@ pub(crate) struct Channel {
     history: Arc<HistoryCache>,
     metrics: Metrics,
     overload: Arc<Overload>,
+    memory: Arc<Memory>,
     /// Wakes the timer of the delivery policy.
     timer: Notify,
     inner: Mutex<Inner>,
@@ -147,7 +152,8 @@ impl Channel {
         // The one effect of a new fan-out is to follow at the head.
         let fanout = ChannelFanout::new(clock.now_ms(), info.number, channels.limits, &mut Vec::new());
         let inner = Inner {
-            fanout,
+            fanout: fanout.metered(channels.memory.used.clone()),
+            ring_charge: channels.memory.rings.charge(0),
             audience: AudienceFanout::new(info.number),
             viewer_reports: ViewerReports::default(),
             receivers: BTreeMap::new(),
@@ -170,6 +176,7 @@ impl Channel {
             history: Arc::clone(&channels.history),
             metrics: channels.metrics.clone(),
             overload: Arc::clone(&channels.overload),
+            memory: Arc::clone(&channels.memory),
             timer: Notify::new(),
             inner: Mutex::new(inner),
             open: watch::Sender::new(Opening::Waits),
@@ -289,6 +296,7 @@ impl Channel {
     /// Takes a session's next frames. If it gets the end of its subscription, the subscription is removed.
     pub fn take(&self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
         let mut inner = self.inner.lock();
+        let budget = budget.min(self.memory.window());
         let take = self.take_locked(&mut inner, seat, budget, copies);
         self.metrics.modes.add(inner.fanout.take_deliveries());
         take
@@ -337,6 +345,7 @@ impl Channel {
     ) {
         let mut inner = self.inner.lock();
         inner.unwritten.take(stamps);
+        let budget = budget.min(self.memory.window());
         let seats = due.iter().map(|due| Seat {
             worker,
             session: due.session,
@@ -498,7 +507,32 @@ impl Channel {
 
     /// Drops the frames of the hot ring.
     pub(super) fn clear_ring(&self) {
-        self.inner.lock().fanout.clear_ring();
+        let mut inner = self.inner.lock();
+        inner.fanout.clear_ring();
+        inner.ring_charge.resize(0);
+    }
+
+    /// Evicts the ring's oldest entries until it takes at most `bytes`. Returns the bytes evicted.
+    pub(super) fn trim(&self, bytes: usize) -> usize {
+        let Inner {
+            fanout, ring_charge, ..
+        } = &mut *self.inner.lock();
+        let before = fanout.footprint();
+        fanout.trim(bytes);
+        ring_charge.resize(fanout.footprint());
+        before - fanout.footprint()
+    }
+
+    pub(super) fn demand(&self) -> Demand {
+        let fanout = &self.inner.lock().fanout;
+        Demand {
+            bytes: fanout.footprint(),
+            weight: 1 + fanout.subscribers() as u128 * (1 + u128::from(fanout.rate(self.clock.now_ms()))),
+        }
+    }
+
+    pub fn subscribers(&self) -> usize {
+        self.inner.lock().fanout.subscribers()
     }
 
     /// The source of the current feed.
@@ -552,6 +586,8 @@ impl Channel {
     /// Executes the fan-out's effects: notifies workers, sessions and the feed task.
     fn settle(self: &Arc<Self>, inner: &mut Inner) {
         self.pace(inner);
+        self.memory
+            .resize_ring(&mut inner.ring_charge, inner.fanout.footprint());
         inner
             .fanout
             .track_entries(self.clock.now_ms(), self.core_now_ms());

@@ -82,6 +82,9 @@ impl Egress {
             Ok(()) => {
                 metrics.signals_told.inc();
             }
+            Err(_) if !self.window.is_open() => {
+                metrics.signals_dropped.inc();
+            }
             Err(DatagramError::Unsupported | DatagramError::TooLarge) => {
                 metrics.signals_dropped.inc_by(signals.lane.push(signal));
                 self.begin(&mut signals.lane);
@@ -106,7 +109,9 @@ impl Egress {
         while let Some(signal) = self.next_signal(&mut stream) {
             let written = async {
                 let stream = opened(&mut stream, &*self.link, STREAM_VOLATILE, VOLATILE_PRIORITY).await?;
-                stream.write_one(signal.frame.clone()).await
+                let mut frames = [signal.frame.clone()];
+                self.window.charge_private(&mut frames);
+                stream.write(&mut frames).await
             };
             match written.await {
                 Ok(()) => {

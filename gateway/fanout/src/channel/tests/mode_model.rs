@@ -50,7 +50,8 @@ fn step(scene: &mut Scene, dice: &mut Dice) {
             (0..dice.pick(&[1, 1, 1, 2, 5, 40])).for_each(|_| append(scene, dice));
             scene.feed();
         }
-        50..85 => scene.wait(dice.pick(&[5, 20, 20, 60, 60, 150, 400, 1_100])),
+        50 => scene.fanout.trim(dice.pick(&[0, 2_000, 20_000])),
+        51..85 => scene.wait(dice.pick(&[5, 20, 20, 60, 60, 150, 400, 1_100])),
         85..93 => scene.stall(user, dice.below(2) == 0),
         93..95 if scene.client(user).fence.is_none() => {
             let position = scene.head().saturating_sub(dice.pick(&[0, 7, 290, 400]));

@@ -1,0 +1,168 @@
+//! The memory budget that an edge's rings and send buffers share.
+//!
+//! One meter counts every outgoing frame until it is freed, and its value determines the [`Pressure`]. Below half of the budget nothing
+//! is attributed to sessions, so deliveries stay cheap. From there on, each write counts in its session's [`SendWindow`], and rings shrink
+//! to an eighth. All memory above five eighths therefore belongs to known sessions, which either read it or are disconnected.
+
+mod machine;
+mod window;
+
+use std::cmp::Reverse;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use throng_fanout::{Charge, Meter};
+use throng_transport::overload::{Overloads, Queue};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::limits::{SEND_WINDOW_CRITICAL, SEND_WINDOW_TIGHT, SHORTAGE_HOLD};
+use crate::metrics::{MemoryCounts, gauge};
+use window::Account;
+pub(crate) use window::SendWindow;
+
+/// How much of the budget is in use. Each level includes the measures of the lower ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Pressure {
+    Calm,
+    /// From a half: rings and send windows shrink.
+    Tight,
+    /// From three quarters: new connections are refused, and stalled readers are disconnected.
+    Critical,
+    /// From seven eighths: deliveries wait, and history reads are refused. The rest covers work in progress.
+    Full,
+}
+
+#[derive(Debug)]
+pub(crate) struct Memory {
+    budget: usize,
+    /// All frames, wherever they are held.
+    pub used: Meter,
+    /// The part of `used` that rings hold.
+    pub rings: Meter,
+    /// Notified while the rings exceed [`Self::rings_max`].
+    pub rings_full: Notify,
+    /// Whether new connections are refused.
+    pub refuses: watch::Sender<bool>,
+    /// The sessions that have been written to under pressure.
+    accounts: Mutex<Vec<Weak<Account>>>,
+    last_shortage: Mutex<Option<Instant>>,
+    metrics: MemoryCounts,
+    overloads: Overloads,
+}
+
+impl Memory {
+    /// Without a `budget`, it follows the machine.
+    pub fn new(budget: Option<usize>, metrics: MemoryCounts, overloads: Overloads) -> Self {
+        let budget = budget.unwrap_or_else(machine::default_budget);
+        metrics.budget.set(gauge(budget));
+        Self {
+            budget,
+            used: Meter::default(),
+            rings: Meter::default(),
+            rings_full: Notify::new(),
+            refuses: watch::Sender::new(false),
+            accounts: Mutex::default(),
+            last_shortage: Mutex::default(),
+            metrics,
+            overloads,
+        }
+    }
+
+    fn eighths(&self, count: usize) -> usize {
+        self.budget / 8 * count
+    }
+
+    pub fn pressure(&self) -> Pressure {
+        match self.used.bytes() {
+            used if used < self.eighths(4) => Pressure::Calm,
+            used if used < self.eighths(6) => Pressure::Tight,
+            used if used < self.eighths(7) => Pressure::Critical,
+            _ => Pressure::Full,
+        }
+    }
+
+    /// The unreceived bytes at which a session's deliveries wait. The transport's own limits apply too.
+    pub fn window(&self) -> usize {
+        match self.pressure() {
+            Pressure::Calm => usize::MAX,
+            Pressure::Tight => SEND_WINDOW_TIGHT,
+            Pressure::Critical => SEND_WINDOW_CRITICAL,
+            Pressure::Full => 0,
+        }
+    }
+
+    /// The limit of all rings together. Rings alone never cause pressure.
+    pub fn rings_max(&self) -> usize {
+        self.eighths(if self.pressure() == Pressure::Calm { 3 } else { 1 })
+    }
+
+    /// Updates one ring's part of [`Self::rings`].
+    pub fn resize_ring(&self, charge: &mut Charge, bytes: usize) {
+        charge.resize(bytes);
+        if self.rings.bytes() > self.rings_max() {
+            self.rings_full.notify_one();
+        }
+    }
+
+    pub fn record_shortage(&self) {
+        *self.last_shortage.lock() = Some(Instant::now());
+    }
+
+    /// Whether the edge has recently evicted entries or been under pressure.
+    pub fn is_short(&self) -> bool {
+        self.last_shortage
+            .lock()
+            .is_some_and(|at| at.elapsed() < SHORTAGE_HOLD)
+    }
+
+    /// The periodic check, which refuses or admits new connections and disconnects stalled readers, those with the most bytes first.
+    pub fn sweep(&self) {
+        let pressure = self.pressure();
+        let is_critical = pressure >= Pressure::Critical;
+        if self
+            .refuses
+            .send_if_modified(|was| std::mem::replace(was, is_critical) != is_critical)
+            && is_critical
+        {
+            tracing::warn!(
+                budget = self.budget,
+                "send buffers are filling the memory budget, so new connections are refused: raise memory_budget_bytes or add edges"
+            );
+        }
+        if pressure == Pressure::Calm {
+            return;
+        }
+        self.record_shortage();
+        // Stands for the connections that are refused until the next sweep.
+        self.overloads
+            .record_many(Queue::Memory, None, is_critical.into());
+        let mut stalled: Vec<Arc<Account>> = self.accounts.lock().iter().filter_map(Weak::upgrade).collect();
+        stalled.retain(|account| account.check_stalled() && is_critical);
+        stalled.sort_by_cached_key(|account| Reverse(account.bytes()));
+        let mut used = self.used.bytes();
+        for account in stalled {
+            if used <= self.eighths(5) {
+                break;
+            }
+            used = used.saturating_sub(account.bytes());
+            self.metrics.disconnects.inc_by(account.disconnect().into());
+        }
+    }
+
+    fn register(&self, account: &Arc<Account>) {
+        let mut accounts = self.accounts.lock();
+        if accounts.len() == accounts.capacity() {
+            accounts.retain(|account| account.strong_count() > 0);
+            // Amortizes the scan.
+            let live = accounts.len();
+            accounts.reserve(live);
+        }
+        accounts.push(Arc::downgrade(account));
+    }
+
+    pub fn observe(&self) {
+        self.metrics.used.set(gauge(self.used.bytes()));
+        self.metrics.pressure.set(self.pressure() as i64);
+    }
+}
