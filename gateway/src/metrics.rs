@@ -193,9 +193,22 @@ impl Metrics {
             .inc();
     }
 
+    /// Copies the listener's total of shed attempts, and records the new ones as an overload.
+    pub fn observe_shed_handshakes(&self, total: u64) {
+        let labels = vec![("done".to_owned(), "shed".to_owned())];
+        let before = self
+            .first_packets
+            .get_or_create(&labels)
+            .inner()
+            .fetch_max(total, Ordering::Relaxed);
+        self.overloads
+            .record_many(Queue::Handshake, None, total.saturating_sub(before));
+    }
+
     /// Copies the listener's handshake counters.
     pub fn observe_handshakes(&self, counts: &HandshakeCounts) {
         self.connections_max.set(gauge(counts.connections_max));
+        self.observe_shed_handshakes(counts.shed);
         self.handshakes_open.set(gauge(counts.open));
         self.handshake_networks.set(gauge(counts.networks));
         for (done, count) in [

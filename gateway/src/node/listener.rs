@@ -24,9 +24,20 @@ pub(super) struct Acceptor {
     pub clients: TaskTracker,
 }
 
+impl Acceptor {
+    /// Records shed attempts as they happen, because a later scrape would report an overload that is over.
+    fn note_shed(&self) {
+        let total = self.endpoint.handshakes().shed;
+        if total > 0 {
+            self.current.get().process.metrics.observe_shed_handshakes(total);
+        }
+    }
+}
+
 /// Accepts QUIC clients until the endpoint is closed.
 pub(super) async fn run(place: Acceptor) {
     while let Some(handshake) = place.endpoint.accept().await {
+        place.note_shed();
         let context = Arc::clone(&place.current.get().sessions);
         let within = context.settings.borrow().handshake_timeout();
         let opening = open_quic(context, Arc::clone(&place.worker), handshake, within);
@@ -107,7 +118,7 @@ async fn screen(place: Acceptor, handshake: WebSocketHandshake) {
             place.clients.spawn(serve(Box::pin(opening)));
         }
         Screened::Failed { from, error } => count_failure(&state.sessions, from, &error),
-        Screened::Closed => {}
+        Screened::Closed => place.note_shed(),
     }
 }
 

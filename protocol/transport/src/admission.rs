@@ -39,6 +39,8 @@ pub struct HandshakeCounts {
     pub refused_network: u64,
     /// Attempts dropped without a response by a per-network limit.
     pub ignored_network: u64,
+    /// Attempts dropped because the workers could not begin their handshakes in time.
+    pub shed: u64,
 }
 
 /// The response to a connection attempt.
@@ -186,6 +188,7 @@ impl Admission {
             refused: read(&state.refused),
             refused_network: read(&state.refused_network),
             ignored_network: read(&state.ignored_network),
+            shed: 0,
         }
     }
 }

@@ -18,6 +18,8 @@
 //! contains just the client endpoint, which also builds for iOS and Android.
 
 #[cfg(feature = "server")]
+mod accept_pacer;
+#[cfg(feature = "server")]
 mod ack_frequency;
 #[cfg(feature = "server")]
 mod adaptive_gate;

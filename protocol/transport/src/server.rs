@@ -17,6 +17,7 @@ use rand::RngCore;
 use ring::hkdf;
 use throng_protocol::message;
 
+use crate::accept_pacer::AcceptPacer;
 #[cfg(any(test, feature = "bare"))]
 use crate::ack_frequency::Acks;
 use crate::admission::{Admission, Decision, HandshakeCounts, OpenHandshake};
@@ -31,7 +32,7 @@ use crate::tls::{self, Identity, TlsError};
 use crate::tls_session::ServerCrypto;
 use crate::web_socket::Budget;
 use crate::web_transport;
-use crate::worker::{HandedCounts, Router, WorkerCarrier};
+use crate::worker::{HandedCounts, PortCounts, Router, WorkerCarrier};
 
 /// A server's certificate chain and key.
 #[derive(Clone)]
@@ -142,6 +143,7 @@ struct Gate {
     by_tcp: Arc<AtomicUsize>,
     /// TCP connections that have not sent their request yet.
     tcp_budget: Budget,
+    counts: Arc<PortCounts>,
 }
 
 impl Gate {
@@ -154,6 +156,7 @@ impl Gate {
             origins: Origins::default(),
             by_tcp: Arc::default(),
             tcp_budget: Budget::new(limits),
+            counts: Arc::default(),
         })
     }
 }
@@ -177,7 +180,7 @@ impl ServerPort {
         let sockets = socket::bind_many(addr, workers)?;
         let addr = sockets.first().map_or(Ok(addr), UdpSocket::local_addr);
         let addr = addr.map_err(|source| BindError::new(socket::unspecified(), source))?;
-        let (gate, open) = (Gate::new(limits), Arc::default());
+        let gate = Gate::new(limits);
         let workers = Router::all(workers)
             .zip(sockets)
             .map(|(router, socket)| PortWorker {
@@ -185,7 +188,6 @@ impl ServerPort {
                 router,
                 tls: tls.clone(),
                 gate: Arc::clone(&gate),
-                open: Arc::clone(&open),
             });
         Ok(Self {
             addr,
@@ -209,7 +211,6 @@ pub struct PortWorker {
     router: Router,
     tls: ServerTls,
     gate: Arc<Gate>,
-    open: Arc<AtomicUsize>,
 }
 
 impl std::fmt::Debug for PortWorker {
@@ -226,17 +227,17 @@ impl PortWorker {
             router,
             tls,
             gate,
-            open,
         } = self;
         let config = socket::config_at(&socket, &tls.secret)?;
         let server = tls.config(&gate.admission.limits(), &gate.retries, router.workers());
-        let worker = WorkerCarrier::listen(socket, config, server, router.clone(), open);
+        let worker = WorkerCarrier::listen(socket, config, server, router.clone(), Arc::clone(&gate.counts));
         let worker = Arc::new(worker.map_err(|source| BindError::new(socket::unspecified(), source))?);
         Ok(ServerEndpoint {
             renewal: Some(Renewal::Worker(Arc::clone(&worker))),
             carrier: worker,
             gate,
             router: Some(router),
+            pacer: Some(AcceptPacer::default()),
         })
     }
 }
@@ -250,6 +251,8 @@ pub struct ServerEndpoint {
     gate: Arc<Gate>,
     /// `None` unless the endpoint is a worker of a [`ServerPort`].
     router: Option<Router>,
+    /// Likewise: the pacer reads a CPU clock, which a simulation cannot repeat.
+    pacer: Option<AcceptPacer>,
 }
 
 impl ServerEndpoint {
@@ -274,6 +277,7 @@ impl ServerEndpoint {
             carrier,
             gate,
             router: None,
+            pacer: None,
         })
     }
 
@@ -284,6 +288,7 @@ impl ServerEndpoint {
             renewal: None,
             gate: Gate::new(limits),
             router: None,
+            pacer: None,
         }
     }
 
@@ -293,6 +298,9 @@ impl ServerEndpoint {
 
     /// The next admitted handshake; `None` once the endpoint is closed. Finish each in its own task. Cancel-safe.
     pub async fn accept(&self) -> Option<Handshake> {
+        if let Some(pacer) = &self.pacer {
+            pacer.pace().await;
+        }
         loop {
             let incoming = self.carrier.accept().await?;
             let from = incoming.remote_address();
@@ -325,6 +333,11 @@ impl ServerEndpoint {
 
     pub(crate) fn tcp_budget(&self) -> &Budget {
         &self.gate.tcp_budget
+    }
+
+    /// Counts a TCP client that gave up while it was queued.
+    pub(crate) fn count_abandoned(&self) {
+        self.gate.counts.shed.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether new connections are refused: the port is draining, paused or at its connection limit.
@@ -379,7 +392,10 @@ impl ServerEndpoint {
 
     /// The port's admission counters, including TCP connections.
     pub fn handshakes(&self) -> HandshakeCounts {
-        self.gate.tcp_budget.add_to(self.gate.admission.counts())
+        HandshakeCounts {
+            shed: self.gate.counts.shed.load(Ordering::Relaxed),
+            ..self.gate.tcp_budget.add_to(self.gate.admission.counts())
+        }
     }
 
     /// The port's counts of datagrams that arrived at the wrong worker: those forwarded to their connection's worker, and those dropped.

@@ -42,6 +42,9 @@ pub const MTU_INTERVAL: Duration = Duration::from_secs(3_600);
 pub const INCOMING_BUFFER: u64 = 16 * 1024;
 /// The maximum number of bytes buffered for all connections that are not accepted yet.
 pub const INCOMING_BUFFER_TOTAL: u64 = 4 * 1024 * 1024;
+/// How long a connection attempt may wait for its handshake. The SDKs abandon a redial after 900 ms, including the round trip.
+#[cfg(feature = "server")]
+pub(crate) const ACCEPT_WAIT_MAX: Duration = Duration::from_millis(500);
 /// A client acknowledges at once after this many datagrams; quinn's default is two. If losses shrink the
 /// congestion window below that, a bulk sender waits for [`CLIENT_ACK_DELAY`] in each round trip until the
 /// window has grown again.

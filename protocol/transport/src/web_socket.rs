@@ -7,25 +7,33 @@
 //! Behind a TCP load balancer the port accepts the PROXY protocol and answers health checks: see
 //! [`WebSocketHandshake::screen`].
 
+mod backlog;
 mod budget;
 mod ip_network;
 mod proxy_header;
 mod request;
 mod screening;
 
+use std::future::poll_fn;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::pin::pin;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use socket2::SockRef;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_tungstenite::accept_hdr_async_with_config;
 use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tokio_tungstenite::tungstenite::http::{HeaderValue, StatusCode};
 
+use self::backlog::Backlog;
 pub(crate) use self::budget::Budget;
 pub use self::ip_network::{InvalidIpNetwork, IpNetwork};
 use self::screening::Balancers;
 pub use self::screening::{Screened, WebSocketUpgrade};
+use crate::accept_pacer::AcceptPacer;
 use crate::link::Link;
 use crate::origins::Origins;
 use crate::server::{Admitted, HandshakeError};
@@ -46,6 +54,7 @@ const UNSENT_BYTES_MAX: u32 = 16 * 1_024;
 #[derive(Debug)]
 pub struct WebSocketPort {
     listener: TcpListener,
+    backlog: Arc<Mutex<Backlog>>,
     tls: Option<TcpRenewal>,
     balancers: Arc<Balancers>,
 }
@@ -53,12 +62,15 @@ pub struct WebSocketPort {
 impl WebSocketPort {
     /// Listens on `addr`; port 0 picks a free port. TLS is used unless the address is a loopback address.
     pub fn bind(addr: SocketAddr, tls: TcpTls) -> Result<Self, BindError> {
+        let backlog = Backlog::new(Instant::now());
         let bound = TcpListener::bind(addr).and_then(|listener| {
             listener.set_nonblocking(true)?;
+            SockRef::from(&listener).listen(backlog.length())?;
             Ok(listener)
         });
         Ok(Self {
             listener: bound.map_err(|source| BindError::new(addr, source))?,
+            backlog: Arc::new(Mutex::new(backlog)),
             tls: (!addr.ip().is_loopback()).then(|| TcpRenewal::new(tls)),
             balancers: Arc::default(),
         })
@@ -84,6 +96,8 @@ impl WebSocketPort {
     pub fn listen(&self) -> io::Result<WebSocketListener> {
         Ok(WebSocketListener {
             listener: tokio::net::TcpListener::from_std(self.listener.try_clone()?)?,
+            backlog: Arc::clone(&self.backlog),
+            pacer: AcceptPacer::default(),
             tls: self.tls.clone(),
             balancers: Arc::clone(&self.balancers),
         })
@@ -94,6 +108,8 @@ impl WebSocketPort {
 #[derive(Debug)]
 pub struct WebSocketListener {
     listener: tokio::net::TcpListener,
+    backlog: Arc<Mutex<Backlog>>,
+    pacer: AcceptPacer,
     tls: Option<TcpRenewal>,
     balancers: Arc<Balancers>,
 }
@@ -101,10 +117,23 @@ pub struct WebSocketListener {
 impl WebSocketListener {
     /// Accepts the next TCP connection; the caller finishes its handshake separately. Cancel-safe.
     pub async fn accept(&self) -> io::Result<WebSocketHandshake> {
-        let (stream, from) = crate::os_limits::accept(&self.listener).await?;
+        self.pacer.pace().await;
+        let (mut accepting, mut was_empty) = (pin!(crate::os_limits::accept(&self.listener)), false);
+        let next = poll_fn(|context| {
+            let polled = accepting.as_mut().poll(context);
+            was_empty |= polled.is_pending();
+            polled
+        });
+        let (stream, from) = next.await?;
+        let mut backlog = self.backlog.lock();
+        if backlog.count(Instant::now(), was_empty) {
+            // A system that cannot resize the backlog keeps the old length.
+            let _ = SockRef::from(&self.listener).listen(backlog.length());
+        }
+        drop(backlog);
         // A kernel without the option only buffers more.
         #[cfg(target_os = "linux")]
-        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+        let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let tls = self.tls.as_ref().map(TcpRenewal::now);
         Ok(WebSocketHandshake {
             stream,

@@ -6,6 +6,7 @@
 //! and datagrams are sent in batches. A worker implements the same [`Carrier`](crate::Carrier) trait and is
 //! tested against quinn. It only accepts connections; clients use quinn.
 
+mod accept_queue;
 mod batch;
 mod browser;
 mod carrier;
@@ -23,14 +24,15 @@ mod waits;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quinn_proto::{ConnectionHandle, Endpoint, Incoming, Transmit};
+use quinn_proto::{ConnectionHandle, Endpoint, Incoming, ServerConfig, Transmit};
 
+use accept_queue::AcceptQueue;
 pub(crate) use carrier::WorkerCarrier;
 use connection::{Connection, State};
 use ready::Ready;
@@ -43,9 +45,30 @@ pub(crate) use test_server::TestServer;
 /// The maximum number of datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;
 
-/// The maximum number of handshakes begun between two turns of the driver: about 2 ms of CPU time. A storm then waits in the accept
-/// queue, and not in the socket's buffer, where it would delay the packets of open connections.
-const HANDSHAKES_PER_TURN: usize = 4;
+/// The totals of all workers of a port.
+#[derive(Debug, Default)]
+pub(crate) struct PortCounts {
+    /// Open QUIC connections.
+    open: AtomicUsize,
+    /// See [`HandshakeCounts::shed`](crate::HandshakeCounts::shed).
+    pub shed: AtomicU64,
+}
+
+/// The configurations for new connections.
+struct Configs {
+    accepting: Arc<ServerConfig>,
+    /// Has no backlog, so the endpoint drops an Initial packet unless it belongs to a known connection.
+    shedding: Arc<ServerConfig>,
+}
+
+impl Configs {
+    fn new(mut server: ServerConfig) -> Self {
+        let accepting = Arc::new(server.clone());
+        server.max_incoming(0);
+        let shedding = Arc::new(server);
+        Self { accepting, shedding }
+    }
+}
 
 /// State shared by the driver and the carrier.
 struct Shared {
@@ -61,12 +84,10 @@ struct Core {
     connections: Vec<Option<Arc<Connection>>>,
     states: Slab<State>,
     open: usize,
-    /// The number of connections of all workers of the port.
-    port_open: Arc<AtomicUsize>,
-    /// The accept queue, with the size of each attempt's first datagram; bounded by `max_incoming`.
-    incoming: VecDeque<(Incoming, usize)>,
-    /// Handshakes begun since the driver's last turn.
-    begun: usize,
+    port: Arc<PortCounts>,
+    configs: Configs,
+    /// Each attempt has the size of its first datagram.
+    incoming: AcceptQueue<(Incoming, usize)>,
     responses: VecDeque<(Transmit, Vec<u8>)>,
     /// The tasks that wait in `accept`.
     acceptors: Vec<Waker>,
@@ -80,15 +101,17 @@ struct Core {
 }
 
 impl Core {
-    fn new(endpoint: Endpoint, port_open: Arc<AtomicUsize>) -> Self {
+    fn new(mut endpoint: Endpoint, server: ServerConfig, port: Arc<PortCounts>) -> Self {
+        let configs = Configs::new(server);
+        endpoint.set_server_config(Some(Arc::clone(&configs.accepting)));
         Self {
             endpoint,
             connections: Vec::new(),
             states: Slab::default(),
             open: 0,
-            port_open,
-            incoming: VecDeque::new(),
-            begun: 0,
+            port,
+            configs,
+            incoming: AcceptQueue::new(),
             responses: VecDeque::new(),
             acceptors: Vec::new(),
             idlers: Vec::new(),
@@ -102,27 +125,27 @@ impl Core {
         self.connections.get(key)?.as_ref()
     }
 
-    fn enqueue_incoming(&mut self, incoming: Incoming, bytes: usize) {
+    fn set_shedding(&mut self, sheds: bool) {
+        let Configs { accepting, shedding } = &self.configs;
+        let config = if sheds { shedding } else { accepting };
+        self.endpoint.set_server_config(Some(Arc::clone(config)));
+    }
+
+    fn enqueue_incoming(&mut self, now: Instant, incoming: Incoming, bytes: usize) {
         if self.closed.is_some() || self.abandoned {
             return self.refuse(incoming);
         }
-        self.incoming.push_back((incoming, bytes));
+        self.incoming.push(now, (incoming, bytes));
         wake(&mut self.acceptors);
     }
 
-    /// The next connection attempt, unless the driver must take a turn first. Each handshake that begins schedules one.
-    fn next_incoming(&mut self) -> Option<(Incoming, usize)> {
-        match self.begun < HANDSHAKES_PER_TURN {
-            true => self.incoming.pop_front(),
-            false => None,
+    /// The next connection attempt that has not expired.
+    fn next_incoming(&mut self, now: Instant) -> Option<(Incoming, usize)> {
+        while let Some((expired, _)) = self.incoming.pop_expired(now) {
+            self.endpoint.ignore(expired);
+            self.port.shed.fetch_add(1, Ordering::Relaxed);
         }
-    }
-
-    /// Allows the next [`HANDSHAKES_PER_TURN`] handshakes.
-    fn resume_accepting(&mut self) {
-        if std::mem::take(&mut self.begun) >= HANDSHAKES_PER_TURN {
-            wake(&mut self.acceptors);
-        }
+        self.incoming.pop(now)
     }
 
     fn refuse(&mut self, incoming: Incoming) {
@@ -136,15 +159,14 @@ impl Core {
             self.connections.resize(key.0 + 1, None);
         }
         self.connections[key.0] = Some(connection);
-        self.begun += 1;
         self.open += 1;
-        self.port_open.fetch_add(1, Ordering::Relaxed);
+        self.port.open.fetch_add(1, Ordering::Relaxed);
     }
 
     fn forget(&mut self, key: usize) {
         if self.connections.get_mut(key).and_then(Option::take).is_some() {
             self.open -= 1;
-            self.port_open.fetch_sub(1, Ordering::Relaxed);
+            self.port.open.fetch_sub(1, Ordering::Relaxed);
         }
         if self.open == 0 {
             wake(&mut self.idlers);
@@ -166,7 +188,7 @@ impl Core {
 
     /// Refuses all queued connection attempts.
     fn refuse_queued(&mut self) {
-        while let Some((incoming, _)) = self.incoming.pop_front() {
+        while let Some((incoming, _)) = self.incoming.pop(now()) {
             self.refuse(incoming);
         }
         wake(&mut self.acceptors);
@@ -175,13 +197,13 @@ impl Core {
     /// Abandons all connections and wakes all waiters, after the driver has stopped.
     fn lose(&mut self) {
         self.lost = true;
-        while let Some((incoming, _)) = self.incoming.pop_front() {
+        while let Some((incoming, _)) = self.incoming.pop(now()) {
             self.endpoint.ignore(incoming);
         }
         for connection in self.connections.drain(..).flatten() {
             connection.abandon();
         }
-        self.port_open.fetch_sub(self.open, Ordering::Relaxed);
+        self.port.open.fetch_sub(self.open, Ordering::Relaxed);
         self.open = 0;
         wake(&mut self.acceptors);
         wake(&mut self.idlers);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, Interest};
 use tokio::net::TcpStream;
 use tokio::time::{Duration, timeout};
 
@@ -146,6 +146,10 @@ impl WebSocketHandshake {
             return Ok(None);
         };
         let is_tls = proxy_header::first_byte(&self.stream).await? == TLS_HANDSHAKE;
+        if is_tls && self.stream.ready(Interest::READABLE).await?.is_read_closed() {
+            endpoint.count_abandoned();
+            return Ok(None);
+        }
         self.stream.set_nodelay(true)?;
         let lacks_tls = self.tls.is_some() && !is_tls;
         let stream: Box<dyn Stream> = match self.tls.filter(|_| is_tls) {

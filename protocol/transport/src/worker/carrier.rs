@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use super::batch::Outlet;
 use super::connection::{Connection, Handle};
 use super::driver::Driver;
 use super::link::WorkerLink;
-use super::{Core, Router, Shared, now, wait};
+use super::{Configs, Core, PortCounts, Router, Shared, now, wait};
 use crate::carrier::{Carrier, ConnectFailure, Established, Incoming};
 use crate::link::LinkClosed;
 use crate::quic::established;
@@ -25,7 +25,7 @@ use crate::socket::{BindError, canonical};
 pub(crate) struct WorkerCarrier {
     shared: Arc<Shared>,
     addr: SocketAddr,
-    port_open: Arc<AtomicUsize>,
+    port: Arc<PortCounts>,
 }
 
 impl std::fmt::Debug for WorkerCarrier {
@@ -37,38 +37,34 @@ impl std::fmt::Debug for WorkerCarrier {
 }
 
 impl WorkerCarrier {
-    /// Spawns the driver of a bound socket on the current runtime. `port_open` counts the connections of all
-    /// workers of the port.
+    /// Spawns the driver of a bound socket on the current runtime.
     pub fn listen(
         socket: std::net::UdpSocket,
         mut config: EndpointConfig,
         server: ServerConfig,
         router: Router,
-        port_open: Arc<AtomicUsize>,
+        port: Arc<PortCounts>,
     ) -> io::Result<Self> {
         let addr = socket.local_addr()?;
         let outlet = Outlet::new(socket)?;
         let ids = router.clone();
         config.cid_generator(move || ids.ids());
         let larger_packets = !outlet.udp.may_fragment();
-        let endpoint = Endpoint::new(Arc::new(config), Some(Arc::new(server)), larger_packets, None);
+        let endpoint = Endpoint::new(Arc::new(config), None, larger_packets, None);
         let shared = Arc::new(Shared {
-            core: parking_lot::Mutex::new(Core::new(endpoint, Arc::clone(&port_open))),
+            core: parking_lot::Mutex::new(Core::new(endpoint, server, Arc::clone(&port))),
             ready: router.ready(),
             router,
         });
         tokio::spawn(Driver::new(Arc::clone(&shared), outlet));
-        Ok(Self {
-            shared,
-            addr,
-            port_open,
-        })
+        Ok(Self { shared, addr, port })
     }
 
     /// Replaces the configuration for new connections.
     pub fn set_server_config(&self, server: ServerConfig) {
         let mut core = self.shared.core.lock();
-        core.endpoint.set_server_config(Some(Arc::new(server)));
+        core.configs = Configs::new(server);
+        core.set_shedding(false);
     }
 }
 
@@ -95,7 +91,7 @@ impl Carrier for WorkerCarrier {
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>> {
         Box::pin(poll_fn(|context| {
             let mut core = self.shared.core.lock();
-            if let Some((incoming, bytes)) = core.next_incoming() {
+            if let Some((incoming, bytes)) = core.next_incoming(now()) {
                 let incoming = WorkerIncoming {
                     shared: Arc::clone(&self.shared),
                     incoming: Some(incoming),
@@ -112,7 +108,7 @@ impl Carrier for WorkerCarrier {
     }
 
     fn open_links(&self) -> usize {
-        self.port_open.load(Ordering::Relaxed)
+        self.port.open.load(Ordering::Relaxed)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -7,6 +7,7 @@ use std::future::Future;
 use std::io::{self, IoSliceMut};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -114,7 +115,6 @@ impl Driver {
 
     /// Drives ready connections; returns whether work may remain.
     fn turn(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
-        core.resume_accepting();
         let (mut notified, tick) = (false, self.tick_of(now));
         for _ in 0..TURNS {
             if self.batch.is_full() {
@@ -273,16 +273,26 @@ impl Core {
             .ecn
             .and_then(|ecn| quinn_proto::EcnCodepoint::from_bits(ecn as u8));
         let (mut answer, bytes) = (Vec::new(), data.len());
-        match self
+        let sheds = self.incoming.sheds(&data);
+        if sheds {
+            self.set_shedding(true);
+        }
+        let event = self
             .endpoint
-            .handle(now, meta.addr, meta.dst_ip, ecn, data, &mut answer)
-        {
+            .handle(now, meta.addr, meta.dst_ip, ecn, data, &mut answer);
+        if sheds {
+            self.set_shedding(false);
+            self.port
+                .shed
+                .fetch_add(event.is_none().into(), Ordering::Relaxed);
+        }
+        match event {
             Some(DatagramEvent::ConnectionEvent(key, event)) => {
                 if let Some(connection) = self.connection(key.0) {
                     connection.handle(event, meta.addr, bytes);
                 }
             }
-            Some(DatagramEvent::NewConnection(incoming)) => self.enqueue_incoming(incoming, bytes),
+            Some(DatagramEvent::NewConnection(incoming)) => self.enqueue_incoming(now, incoming, bytes),
             Some(DatagramEvent::Response(transmit)) => self.responses.push_back((transmit, answer)),
             None => {}
         }

@@ -9,7 +9,8 @@ use super::*;
 use crate::client::Trust;
 use crate::dev_ca::DevCa;
 use crate::server::ServerTls;
-use crate::worker::{HANDSHAKES_PER_TURN, Router};
+use crate::settings::ACCEPT_WAIT_MAX;
+use crate::worker::Router;
 use crate::{Limits, socket};
 
 /// A worker that only the test drives, and a client endpoint that connects to it.
@@ -25,12 +26,12 @@ impl Stage {
         let folder = tempfile::tempdir().unwrap();
         let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
         let server = ServerTls::load(&files.cert, &files.key).unwrap();
-        let server = Arc::new(server.fresh_config(&Limits::default()));
+        let server = server.fresh_config(&Limits::default());
         let config = Arc::new(EndpointConfig::default());
-        let endpoint = Endpoint::new(Arc::clone(&config), Some(server), true, None);
+        let endpoint = Endpoint::new(Arc::clone(&config), None, true, None);
         let router = Router::all(1).next().unwrap();
         let shared = Arc::new(Shared {
-            core: parking_lot::Mutex::new(Core::new(endpoint, Arc::default())),
+            core: parking_lot::Mutex::new(Core::new(endpoint, server, Arc::default())),
             ready: router.ready(),
             router,
         });
@@ -60,14 +61,14 @@ impl Stage {
         core.datagram(now, &meta, BytesMut::from(&data[..]));
     }
 
-    fn accept(&self) -> Option<Arc<Connection>> {
-        let (incoming, bytes) = self.shared.core.lock().next_incoming()?;
+    fn accept(&self, now: Instant) -> Option<Arc<Connection>> {
+        let (incoming, bytes) = self.shared.core.lock().next_incoming(now)?;
         self.shared.accept(incoming, bytes)
     }
 
     fn connect(&mut self, now: Instant) -> Arc<Connection> {
         self.dial(now);
-        self.accept().unwrap()
+        self.accept(now).unwrap()
     }
 
     /// Expires timers and drives all ready connections; returns the tick of the next timer.
@@ -103,15 +104,18 @@ async fn a_drained_connection_does_not_disturb_the_timer_of_its_reused_key() {
 }
 
 #[tokio::test]
-async fn a_storm_of_handshakes_takes_turns_with_the_driver() {
+async fn expired_attempts_get_no_handshake_and_the_shortened_queue_sheds_new_ones() {
     let (mut stage, now) = (Stage::new(), crate::worker::now());
-    (0..=HANDSHAKES_PER_TURN).for_each(|_| stage.dial(now));
-    assert_eq!(std::iter::from_fn(|| stage.accept()).count(), HANDSHAKES_PER_TURN);
-    stage.shared.core.lock().acceptors.push(Waker::noop().clone());
-    stage.turn(now);
-    assert!(
-        stage.shared.core.lock().acceptors.is_empty(),
-        "the acceptor is woken"
-    );
-    assert!(stage.accept().is_some());
+    let shed = |stage: &Stage| stage.shared.core.lock().port.shed.load(Ordering::Relaxed);
+    let later = now + ACCEPT_WAIT_MAX * 2;
+    (0..10).for_each(|_| stage.dial(now));
+    (0..5).for_each(|_| stage.dial(later));
+    assert_eq!(std::iter::from_fn(|| stage.accept(later)).count(), 5);
+    assert_eq!(shed(&stage), 10);
+
+    // Each of the five prompt handshakes has made room for one more.
+    (0..30).for_each(|_| stage.dial(later));
+    assert_eq!(shed(&stage), 30);
+    assert_eq!(std::iter::from_fn(|| stage.accept(later)).count(), 10);
+    stage.connect(later);
 }
