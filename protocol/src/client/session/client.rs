@@ -426,7 +426,7 @@ impl ClientMachine {
         };
         match (flight.purpose, answer) {
             (Purpose::Operation(op), answer) => self.answer_with(op, answer),
-            (Purpose::Resume(left), Message::Done(_)) => self.resume_done(left),
+            (Purpose::Resume(left), Message::Done(_)) => self.resume_done(now_ms, left),
             (Purpose::Unsubscribe(key), Message::Done(_)) => self.unsubscribed(&key),
             (Purpose::Activity, Message::Done(_)) => self.activity.answered(),
             (Purpose::Probe(key), Message::AnnotatedPage(page)) => self.probed(&key, page.frame.epoch),

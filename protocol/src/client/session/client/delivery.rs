@@ -286,6 +286,7 @@ impl ClientMachine {
         if moved || !subscription.has_gap() {
             subscription.refused = None;
             if subscription.edge_state == EdgeState::Active {
+                subscription.attempts = 0;
                 self.subscriptions.refused.remove(key);
             }
         }
@@ -383,7 +384,9 @@ impl ClientMachine {
             return self.watch_gap(from_ms, key, false);
         }
         if error.class != Class::Fatal {
-            return self.watch_gap(now_ms + error.wait_ms(), key, false);
+            let backoff_ms = self.jitter.wait_after(&error, &mut subscription.attempts);
+            let wait_ms = backoff_ms.saturating_sub(GAP_WAIT_MS).max(error.wait_ms());
+            return self.watch_gap(now_ms + wait_ms, key, false);
         }
         // The user has lost access to the group, or to a private channel.
         let over = matches!(error.known_code(), Some(Code::NotMember | Code::ChannelUnknown));

@@ -15,10 +15,10 @@ impl Jitter {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// The backoff before retry number `attempt` (from 1): exponential, with jitter between half and the full value.
+    /// The backoff before retry number `attempt` (from 1): exponential, with full jitter.
     pub(super) fn wait_ms(&mut self, attempt: u32) -> u64 {
         let full = (RETRY_MS_MIN << attempt.saturating_sub(1).min(10)).min(RETRY_MS_MAX);
-        full / 2 + self.up_to_ms(full / 2)
+        1 + self.up_to_ms(full - 1)
     }
 
     /// A pseudo-random duration in `0..=max_ms`.

@@ -39,6 +39,15 @@ impl Task {
         Some(request)
     }
 
+    /// The key in [`Operations::held_until_ms`].
+    fn hold_key(&self) -> (&'static str, Option<GroupId>) {
+        let name = match self {
+            Self::Ask(request) => request.name(),
+            Self::Subscribe(_) | Self::Unsubscribe => "Subscribe",
+        };
+        (name, self.intent().map(|intent| intent.group))
+    }
+
     /// Whether the command appends a log entry under an idempotency key.
     fn writes(&self) -> bool {
         matches!(self, Self::Ask(Request::Send(_) | Request::Change(_)))
@@ -84,6 +93,9 @@ pub(super) struct Operations {
     pub(super) own_marks: VecDeque<OwnMarks>,
     /// The commands that are being retried after a retryable error.
     refused: VecSet<OpId>,
+    /// The ends of the waits after `overloaded` that have outlasted their commands, by request name and group. They apply to the next such requests,
+    /// because views and background tasks repeat a command that has timed out.
+    held_until_ms: VecMap<(&'static str, Option<GroupId>), u64>,
 }
 
 impl Operations {
@@ -109,10 +121,23 @@ impl Operations {
         self.refused.iter().filter_map(last)
     }
 
+    /// The end of the wait that a command inherits from one that has timed out.
+    pub(super) fn held_until_ms(&mut self, now_ms: u64, op: OpId) -> Option<u64> {
+        self.held_until_ms.retain(|_, until_ms| *until_ms > now_ms);
+        if self.held_until_ms.is_empty() {
+            return None;
+        }
+        self.held_until_ms.get(&self.task(op)?.hold_key()).copied()
+    }
+
+    pub(super) fn last_refusal(&self, op: OpId) -> Option<&Refusal> {
+        self.all.get(&op)?.last.as_ref()
+    }
+
     /// The last refusal of the command at the front of `operation`'s first queue.
     fn refusal_ahead(&self, operation: &Operation) -> Option<&Refusal> {
         let first = self.queues.get(operation.ordering_keys.first()?)?.front()?;
-        self.all.get(first)?.last.as_ref()
+        self.last_refusal(*first)
     }
 
     /// Whether the command is a [`Task::Ask`] and is at the front of the queues of all its ordering keys.
@@ -282,6 +307,7 @@ impl ClientMachine {
         let Some(op) = self.operations.ready.pop_first() else {
             return false;
         };
+        let held_until_ms = self.operations.held_until_ms(now_ms, op);
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return true;
         };
@@ -296,6 +322,11 @@ impl ClientMachine {
             };
             let text = format!("{name} is not supported: the edge runs an older release of throng");
             self.operation_refused(now_ms, op, message::Error::new(UNSENT, Code::NotSupported, text));
+            return true;
+        }
+        if let Some(until_ms) = held_until_ms {
+            operation.state = State::Backoff;
+            self.timers.insert((until_ms, Timer::Retry(op)));
             return true;
         }
         if operation.task.writes() && operation.first_attempt_ms.is_none() {
@@ -413,6 +444,16 @@ impl ClientMachine {
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return;
         };
+        let refusal = match &operation.task {
+            Task::Subscribe(key) => self.subscriptions.refused.get(key),
+            _ => operation.last.as_ref(),
+        };
+        let until_ms = refusal.map_or(0, Refusal::overloaded_until_ms);
+        if until_ms > now_ms && !operation.task.writes() {
+            let held = &mut self.operations.held_until_ms;
+            let held = held.get_or_insert_with(operation.task.hold_key(), || 0);
+            *held = until_ms.max(*held);
+        }
         operation.last = None;
         let attempted = operation.tried || operation.state == State::InFlight;
         let error = RequestError::Deadline { attempted, last };

@@ -87,6 +87,14 @@ impl Jitter {
 }
 
 impl Refusal {
+    /// The end of the wait that an overloaded cluster has asked for; 0 after other errors.
+    pub(super) fn overloaded_until_ms(&self) -> u64 {
+        match self.error.known_code() {
+            Some(Code::Overloaded) => self.at_ms + self.error.wait_ms(),
+            _ => 0,
+        }
+    }
+
     /// The error, with the limit's time that remains at `now_ms`.
     pub(super) fn error_at(&self, now_ms: u64) -> message::Error {
         let mut error = self.error.clone();

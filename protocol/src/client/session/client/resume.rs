@@ -57,6 +57,8 @@ impl ClientMachine {
             Some(Code::TooManyRequests | Code::InvalidField)
         ) || self.phase != Phase::Open;
         if !whole {
+            let retry_at_ms = &mut self.subscriptions.resume_retry_at_ms;
+            *retry_at_ms = (now_ms + error.wait_ms()).max(*retry_at_ms);
             if let Some(flight) = self.in_flight.get_mut(&error.request) {
                 flight.since_ms = now_ms;
             }
@@ -80,10 +82,15 @@ impl ClientMachine {
         }
     }
 
-    pub(super) fn resume_done(&mut self, left: BTreeSet<Key>) {
+    pub(super) fn resume_done(&mut self, now_ms: u64, left: BTreeSet<Key>) {
+        let at_ms = self.subscriptions.resume_retry_at_ms;
         for key in left {
             self.back_to_idle(&key);
-            self.subscriptions.resubscribe(&key);
+            if at_ms > now_ms {
+                self.timers.insert((at_ms, Timer::Resubscribe(key)));
+            } else {
+                self.subscriptions.resubscribe(&key);
+            }
         }
     }
 
@@ -95,7 +102,7 @@ impl ClientMachine {
         if due_ms > now_ms {
             self.timers.insert((due_ms, Timer::ResumeStall(request)));
         } else if let Some(Purpose::Resume(left)) = self.in_flight.remove(&request).map(|f| f.purpose) {
-            self.resume_done(left);
+            self.resume_done(now_ms, left);
         }
     }
 }

@@ -88,7 +88,7 @@ pub(super) struct Subscription {
     pub(super) sync: GapSync,
     /// The error with which the edge refused to fill a gap after the user lost access. The last entries may still be in flight.
     pub(super) refused: Option<message::Error>,
-    attempts: u32,
+    pub(super) attempts: u32,
     pub(super) unacked: u32,
 }
 
@@ -160,6 +160,8 @@ pub(super) struct Subscriptions {
     pub(super) by_number: VecMap<ChannelNumber, Key>,
     pub(super) todo: VecSet<Key>,
     resumes: VecDeque<(SubscribeOptions, Vec<Key>)>,
+    /// When the channels that a `Resume` has left unanswered may be subscribed individually.
+    pub(super) resume_retry_at_ms: u64,
     pub(super) dirty: VecSet<Key>,
     /// The last refusal of each subscription that is being retried, and the rate limits that delay gap repairs.
     pub(super) refused: VecMap<Key, Refusal>,
@@ -169,6 +171,7 @@ impl Subscriptions {
     /// On a new connection, queues `Resume` batches for the subscriptions with a position, and a `Subscribe` for each of the others.
     pub(super) fn resume_all(&mut self) {
         self.resumes.clear();
+        self.resume_retry_at_ms = 0;
         for (key, subscription) in self.all.iter() {
             if subscription.position.is_none() {
                 self.todo.insert(key.clone());
@@ -245,7 +248,11 @@ impl ClientMachine {
             None => {
                 let subscription = Subscription::new(&pending);
                 self.subscriptions.all.insert(key.clone(), subscription);
-                self.subscriptions.todo.insert(key);
+                if let Some(until_ms) = self.operations.held_until_ms(now_ms, op) {
+                    self.timers.insert((until_ms, Timer::Resubscribe(key)));
+                } else {
+                    self.subscriptions.todo.insert(key);
+                }
             }
         }
         self.pump(now_ms);

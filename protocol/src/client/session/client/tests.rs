@@ -204,6 +204,7 @@ fn request_of(message: &Message) -> RequestId {
         Message::Sync(m) => m.request,
         Message::Unsubscribe(m) => m.request,
         Message::Send(m) => m.request,
+        Message::Join(m) => m.request,
         other => panic!("not a request: {other:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! Retries when the edge becomes available again.
+//! Retries while the edge is unavailable or overloaded, and when it becomes available again.
 
 use super::*;
 use crate::frames::message::Service;
@@ -11,7 +11,14 @@ fn service(serves: bool) -> Service {
     }
 }
 
-/// Issues 40 sends and refuses each until its backoff is at least a second. Returns the current time.
+fn delayed(request: RequestId, code: Code, retry_after_ms: u32) -> message::Error {
+    message::Error {
+        retry_after_ms,
+        ..error(request, code)
+    }
+}
+
+/// Issues 40 sends and refuses each until its backoff is at its maximum, last with a wait of a second. Returns the current time.
 fn refused(machine: &mut ClientMachine) -> u64 {
     for id in 0..40 {
         send(machine, 0, &format!("c{id}"), id);
@@ -31,11 +38,7 @@ fn refused(machine: &mut ClientMachine) -> u64 {
         machine.handle_timeout(now_ms);
     }
     for send in sends(&sent(machine)) {
-        feed(
-            machine,
-            now_ms,
-            message::Error::new(send.request, Code::Unavailable, ""),
-        );
+        feed(machine, now_ms, delayed(send.request, Code::Unavailable, 1_000));
     }
     now_ms
 }
@@ -128,4 +131,72 @@ fn an_edge_that_does_not_serve_brings_no_retry_forward() {
     assert_eq!(sends(&sent(&mut machine)).len(), 0);
     machine.handle_timeout(now_ms + 2_000);
     assert_eq!(sends(&sent(&mut machine)).len(), 40);
+}
+
+/// Asserts that the next frame is sent at `at_ms`, and returns it.
+fn sent_at(machine: &mut ClientMachine, at_ms: u64) -> Message {
+    machine.handle_timeout(at_ms - 1);
+    assert_eq!(sent(machine), []);
+    machine.handle_timeout(at_ms);
+    sent(machine).remove(0)
+}
+
+#[test]
+fn the_backoff_has_full_jitter() {
+    let mut jitter = Jitter::new(1);
+    let mut quarters = [0; 4];
+    for _ in 0..400 {
+        quarters[usize::try_from(jitter.wait_ms(9) - 1).unwrap() / 500] += 1;
+    }
+    assert!(quarters.iter().all(|quarter| *quarter > 70), "{quarters:?}");
+}
+
+#[test]
+fn the_wait_after_overloaded_survives_a_notice_and_a_new_connection() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    send(&mut machine, 0, "a", 1);
+    let request = request_of(&sent(&mut machine)[0]);
+    feed(&mut machine, 0, delayed(request, Code::Overloaded, 20_000));
+    feed(&mut machine, 1, service(true));
+    machine.handle_disconnected(2);
+    open(&mut machine, 3);
+    assert!(matches!(sent_at(&mut machine, 20_000), Message::Send(_)));
+}
+
+#[test]
+fn the_wait_after_overloaded_delays_the_repeat_of_a_command_that_has_timed_out() {
+    let commands: [fn(&mut ClientMachine, u64, GroupId) -> _; 2] =
+        [ClientMachine::join, |machine, now_ms, group| {
+            machine.subscribe(now_ms, group, channel("a"), SubscribeFrom::Head)
+        }];
+    for command in commands {
+        let mut machine = machine();
+        machine.config.request_deadline_ms = 15_000;
+        open(&mut machine, 0);
+        command(&mut machine, 0, group()).unwrap();
+        let first = sent(&mut machine).remove(0);
+        feed(
+            &mut machine,
+            0,
+            delayed(request_of(&first), Code::Overloaded, 20_000),
+        );
+        machine.handle_timeout(15_000);
+        assert_eq!(answers(&events(&mut machine)).len(), 1);
+        command(&mut machine, 15_000, group()).unwrap();
+        command(&mut machine, 19_999, GroupId::new("other").unwrap()).unwrap();
+        assert_eq!(sent(&mut machine).len(), 1, "another group does not wait");
+        assert_eq!(sent_at(&mut machine, 20_000).kind(), first.kind());
+    }
+}
+
+#[test]
+fn a_channel_that_a_resume_has_refused_waits_for_the_retry_delay() {
+    let mut machine = subscribed_machine(5);
+    machine.handle_disconnected(0);
+    open(&mut machine, 0);
+    let request = request_of(&sent(&mut machine)[0]);
+    feed(&mut machine, 0, delayed(request, Code::Overloaded, 20_000));
+    feed(&mut machine, 0, Done { request });
+    assert!(matches!(sent_at(&mut machine, 20_000), Message::Subscribe(_)));
 }
