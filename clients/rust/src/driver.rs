@@ -3,6 +3,7 @@
 //! Its inputs are the handle's commands, frames and timers; each turn ends by executing the machine's effects. The
 //! driver owns reconnection, and the machine tracks in-flight requests and subscription positions.
 
+mod backoff;
 mod commands;
 mod connect;
 mod dial;
@@ -52,6 +53,7 @@ use crate::signals::{Listeners, TypingThrottle};
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
+use backoff::Backoff;
 pub(crate) use dial::DEFAULT_SERVER_NAME;
 use dial::Dialler;
 use edges::Edges;
@@ -70,10 +72,6 @@ use token::Token;
 const DIAL_MIN: Duration = Duration::from_secs(2);
 /// The maximum timeout of a handshake race, equal to the transport's handshake timeout.
 const DIAL_MAX: Duration = Duration::from_secs(10);
-/// The initial reconnect backoff; doubles up to [`RECONNECT_MAX`]. The upper half of each delay is jitter.
-const RECONNECT_MIN: Duration = Duration::from_millis(50);
-/// The maximum reconnect backoff.
-const RECONNECT_MAX: Duration = Duration::from_secs(2);
 /// How long to wait for the endpoint to transmit a connection close.
 const CLOSE_LINGER: Duration = Duration::from_millis(500);
 /// The delay between the application's progress and saving the subscription positions.
@@ -298,11 +296,9 @@ pub(crate) struct Driver {
     last_timeout: Option<String>,
     /// Failures since the last welcome.
     attempts: u32,
-    /// The duration of the last failed handshake race, which is subtracted from the next backoff.
-    last_race_took: Duration,
+    backoff: Backoff,
     mobility: Mobility,
     untrusted: usize,
-    retry_after: Duration,
     rate_limits: RateLimits,
 }
 
@@ -364,10 +360,9 @@ impl Driver {
             failure: None,
             last_timeout: None,
             attempts: 0,
-            last_race_took: Duration::ZERO,
+            backoff: Backoff::new(),
             mobility: Mobility::default(),
             untrusted: 0,
-            retry_after: Duration::ZERO,
             rate_limits: RateLimits::default(),
         };
         driver.restore()?;
@@ -540,6 +535,7 @@ impl Driver {
             } => self.push_end(&(group, channel), &error),
             ClientEvent::Drain { reason, edges } => {
                 tracing::debug!(%reason, "the edge is draining");
+                self.backoff.hurry();
                 self.edges.set_alternatives(edges);
             }
             ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
@@ -597,6 +593,7 @@ impl Driver {
         self.ever_welcomed = true;
         self.shared.list_updated(Update::Changed);
         self.attempts = 0;
+        self.backoff.reset();
         self.untrusted = 0;
         self.connection += 1;
         self.reset_failover();

@@ -5,24 +5,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::Rng;
 use throng_transport::Link;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::race::Winner;
 use super::token::Token;
-use super::{Control, Driver, Leave, RECONNECT_MAX, RECONNECT_MIN};
+use super::{Control, Driver, Leave, Reply};
 use crate::error::CloseReason;
 use crate::session::State;
-
-/// The initial interval for redialling silent edges, which costs about 4 KB/s. A client on another continent is then served within a
-/// second and two round trips after an outage ends.
-const REDIAL_MIN: Duration = Duration::from_millis(300);
-/// The maximum redial interval: the longest that a user should wait once the network is back.
-const REDIAL_MAX: Duration = Duration::from_secs(5);
-/// The number of consecutive failed races per doubling of the redial interval: about 90 s of silence.
-const FAILURES_PER_DOUBLING: u32 = 10;
 
 impl Driver {
     /// Takes the standby link if one is up; otherwise waits for the backoff and races the edges.
@@ -39,26 +30,29 @@ impl Driver {
         self.edges.forget_current_latency();
         let begun = self.failover.take_race();
         if begun.is_none() && (self.connection > 0 || attempts > 0) {
-            let wait = self.reconnect_wait();
-            self.offline(tokio::time::sleep(wait)).await?;
+            let wait = self.backoff.wait(&mut self.random);
+            if !self.mobility.skips_backoff {
+                self.offline(wait).await?;
+            }
+        }
+        if self.backoff.not_before > Instant::now() {
+            self.offline(tokio::time::sleep_until(self.backoff.not_before))
+                .await?;
         }
         let skips_backoff = std::mem::take(&mut self.mobility.skips_backoff);
         self.attempts = self.attempts.saturating_add(1);
         if attempts == 0 {
             self.token.fetch(&*self.config.tokens);
         }
+        let redials = self.backoff.begin_race(&mut self.random);
         let finish = begun.unwrap_or_else(|| {
             let candidates = self.edges.any(attempts, &mut self.random);
             let candidates = self.with_web_sockets(candidates, true);
-            let again = if skips_backoff {
-                Some(REDIAL_MIN)
-            } else {
-                redial_interval(attempts)
-            };
+            // The first race has no redials, because the edge may merely be slow.
+            let again = (skips_backoff || attempts > 0).then_some(redials);
             self.race(candidates, attempts, again)
         });
-        let began = Instant::now();
-        self.mobility.attempt_started = Some(began);
+        self.mobility.attempt_started = Some(Instant::now());
         let finish = self.offline(finish).await;
         if !matches!(&finish, Ok(finish) if finish.won.is_some()) {
             self.mobility.attempt_started = None;
@@ -68,7 +62,6 @@ impl Driver {
         if let Some(won) = finish.won {
             return Ok(self.go_to(won));
         }
-        self.last_race_took = began.elapsed();
         self.rate_limits.connection = None;
         // Discard the token. Later attempts fetch one only once a link is up, because the network may be down for hours.
         self.token = Token::None;
@@ -90,27 +83,14 @@ impl Driver {
         won.link
     }
 
-    /// Exponential backoff, with jitter in the upper half so that the clients of a failed edge do not reconnect together. The duration
-    /// of the last failed race is subtracted, and the server's `retry_after` is a lower bound.
-    fn reconnect_wait(&mut self) -> Duration {
-        let full = RECONNECT_MIN
-            .saturating_mul(1 << self.attempts.min(10))
-            .min(RECONNECT_MAX);
-        let wait = full.mul_f64(self.random.random_range(0.5..=1.0));
-        let wait = wait.saturating_sub(std::mem::take(&mut self.last_race_took));
-        let wait = if self.mobility.skips_backoff {
-            Duration::ZERO
-        } else {
-            wait
-        };
-        wait.max(std::mem::take(&mut self.retry_after))
-    }
-
     /// Awaits a future while disconnected, and handles controls, commands and timers meanwhile.
     pub(super) async fn offline<T>(&mut self, waited: impl Future<Output = T>) -> Result<T, Leave> {
         let mut waited = pin!(waited);
         loop {
             self.turn();
+            let is_awaited = |reply: &Reply| !reply.is_background() && !matches!(reply, Reply::Ignored);
+            self.backoff
+                .set_awaited(!self.ever_welcomed || self.replies.values().any(is_awaited));
             let wake_at = self.wake_at();
             tokio::select! {
                 done = &mut waited => return Ok(done),
@@ -169,11 +149,4 @@ impl Driver {
         }
         ended
     }
-}
-
-/// The interval for redialling silent edges within a race; `None` in the first race. It starts short, to detect quickly that the
-/// network is back, and doubles every [`FAILURES_PER_DOUBLING`] failures.
-fn redial_interval(failures: u32) -> Option<Duration> {
-    let doubled = 1 << (failures / FAILURES_PER_DOUBLING).min(10);
-    (failures > 0).then(|| REDIAL_MIN.saturating_mul(doubled).min(REDIAL_MAX))
 }

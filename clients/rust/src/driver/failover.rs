@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use rand::Rng;
 use tokio::time::Instant;
 
+use super::backoff::Redials;
 use super::edges::Candidate;
 use super::fallback::probe_quic;
 use super::race::{RaceResult, Winner, compare, race};
@@ -24,7 +25,7 @@ const RETURN_AFTER: std::ops::Range<Duration> = Duration::from_secs(60)..Duratio
 /// The maximum number of doublings of [`RETURN_AFTER`]. It doubles after each move that opens no session at its target, since a move
 /// interrupts service.
 const DOUBLED_MAX: u32 = 5;
-/// The initial backoff after a failed race; doubles up to [`PAUSE_MAX`]. The upper half of each delay is jitter.
+/// The initial backoff after a failed race; doubles up to [`PAUSE_MAX`]. Each delay is random up to that value.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The maximum backoff between races while the client must move and no other edge accepts it.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -80,12 +81,12 @@ impl Failover {
 }
 
 impl Driver {
-    /// Starts a race whose timeout grows with the consecutive `failures`. `again` is the interval for redialling silent edges.
+    /// Starts a race whose timeout grows with the consecutive `failures`. `again` is the schedule for redialling silent edges.
     pub(super) fn race(
         &self,
         candidates: Vec<Candidate>,
         failures: u32,
-        again: Option<Duration>,
+        again: Option<Redials>,
     ) -> BoxFuture<'static, RaceResult> {
         let limit = DIAL_MIN.saturating_mul(1 << failures.min(10)).min(DIAL_MAX);
         Box::pin(race(self.dialler.clone(), candidates, limit, again))
@@ -211,7 +212,7 @@ impl Driver {
             let full = PAUSE_MIN
                 .saturating_mul(1 << self.failover.failed.min(10))
                 .min(PAUSE_MAX);
-            let pause = full.mul_f64(self.random.random_range(0.5..=1.0));
+            let pause = full.mul_f64(self.random.random_range(0.0..=1.0));
             self.failover.failed += 1;
             self.failover.at = Some(Instant::now() + pause);
         } else {

@@ -50,6 +50,7 @@ impl Driver {
         let moved = self.dialler.endpoint.rebind().map(drop);
         self.fallback.network_changed();
         self.mobility.moved = true;
+        self.backoff.hurry();
         let _ = reply.send(moved.map_err(|error| RequestError::local(Class::Retryable, error.to_string())));
     }
 
@@ -79,7 +80,7 @@ impl Driver {
         self.welcomed = false;
         self.mobility.skips_backoff = true;
         self.attempts = 0;
-        self.last_race_took = Duration::ZERO;
+        self.backoff.reset();
     }
 
     /// Saves positions, and sends nothing until the app returns to the foreground or closes the client. Requests are queued meanwhile.

@@ -15,6 +15,7 @@ use throng_protocol::session::{STREAM_BULK, STREAM_LIVE, STREAM_VOLATILE};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
 use tokio::time::Instant;
 
+use super::failover::Failover;
 use super::race::RaceResult;
 use super::token::Token;
 use super::{Control, Driver, Leave};
@@ -347,7 +348,11 @@ impl Driver {
                 None,
             ),
             DisconnectReason::Server(error) => {
-                self.retry_after = Duration::from_millis(error.wait_ms());
+                self.backoff.not_before = Instant::now() + Duration::from_millis(error.wait_ms());
+                if error.wait_ms() > 0 {
+                    // A slow login may have started a race, whose winner would bypass the wait.
+                    self.failover = Failover::default();
+                }
                 if error.is_rate_limited() {
                     return self.connection_capped(&error.message, error.wait_ms());
                 }
@@ -368,8 +373,8 @@ impl Driver {
     /// Classifies the end of the link or of its control stream. A refusal may arrive only as a close code, because the connection close
     /// can overtake the `Error` frame.
     async fn link_ended(&mut self, online: &mut Online) -> Leave {
-        // A WebSocket's close follows its frames, which may still wait to be read.
-        while self.is_on_web_socket()
+        // Frames may still wait to be read: those before a WebSocket's close, or the refusal of a login with its `retry_after_ms`.
+        while (self.is_on_web_socket() || !self.welcomed)
             && let Some(Ok(Some(frame))) = tokio::task::unconstrained(online.control.next()).now_or_never()
         {
             self.machine.handle_frame(self.now_ms(), &frame);

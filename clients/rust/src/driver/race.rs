@@ -5,11 +5,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use throng_protocol::code::CLOSE_NORMAL;
 use throng_transport::Link;
 use tokio::time::{Instant, sleep_until};
 
+use super::backoff::Redials;
 use super::dial::{Dialler, Failure, dial};
 use super::edges::{Candidate, HEAD_START};
 use crate::address::Transport;
@@ -71,12 +73,12 @@ async fn dial_candidate(
 }
 
 /// Dials each candidate after its delay, until one connects, all have failed or `limit` has passed; the other attempts are dropped.
-/// With `again`, one silent QUIC candidate is redialled per interval, round-robin.
+/// With `again`, one silent QUIC candidate is redialled whenever that is due, round-robin.
 pub(super) fn race(
     dialler: Arc<Dialler>,
     candidates: Vec<Candidate>,
     limit: Duration,
-    again: Option<Duration>,
+    mut again: Option<Redials>,
 ) -> impl Future<Output = RaceResult> + Send + 'static {
     let of = |transport| {
         candidates
@@ -101,7 +103,6 @@ pub(super) fn race(
             .into_iter()
             .map(|candidate| dial_candidate(&dialler, candidate, limit));
         let mut attempts: FuturesUnordered<_> = first.collect();
-        let mut next = again.map(|every| began + every);
         loop {
             tokio::select! {
                 biased;
@@ -128,11 +129,10 @@ pub(super) fn race(
                     }
                 }
                 () = sleep_until(began + span) => break,
-                () = sleep_until(next.unwrap_or(began)), if next.is_some() && !silent.is_empty() => {
+                Some(()) = OptionFuture::from(again.as_mut().map(Redials::due)), if !silent.is_empty() => {
                     silent.rotate_left(1);
                     let candidate = Candidate { address: silent[0].clone(), after: Duration::ZERO };
                     attempts.push(dial_candidate(&dialler, candidate, REDIAL_TIMEOUT));
-                    next = again.map(|every| Instant::now() + every);
                 }
             }
         }

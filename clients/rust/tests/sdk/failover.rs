@@ -151,23 +151,57 @@ async fn a_client_recovers_within_a_second_and_two_round_trips_after_an_outage()
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_offline_client_backs_off_its_handshakes() {
-    let net = Net::new(&World::new());
-    let (edge, place) = net.edge("edge", 20);
-    let client = Client::connect(client_of(&net, &[&edge], 1)).await.unwrap();
-    place.kill();
-    let mut handshakes = Vec::new();
-    for _ in 0..10 {
-        let before = place.handshakes();
-        sleep(Duration::from_secs(60)).await;
-        handshakes.push(place.handshakes() - before);
+async fn an_idle_client_backs_off_its_handshakes_until_the_application_waits() {
+    for (admission, per_minute_max, back_within_s) in
+        [(Admission::Silent, 30, 6), (Admission::Refuses, 50, 3)]
+    {
+        let net = Net::new(&World::new());
+        let (edge, place) = net.edge("edge", 20);
+        let mut busy = Busy::new(client_of(&net, &[&edge], 1)).await;
+        place.kill();
+        place.set(admission);
+        let mut handshakes = Vec::new();
+        for _ in 0..10 {
+            let before = place.handshakes();
+            sleep(Duration::from_secs(60)).await;
+            handshakes.push(place.handshakes() - before);
+        }
+        assert!(
+            handshakes.iter().all(|count| *count <= per_minute_max),
+            "{handshakes:?}"
+        );
+        assert!(handshakes[5..].iter().sum::<usize>() <= 30, "{handshakes:?}");
+        place.set(Admission::Open);
+        assert!(busy.send().await < Duration::from_secs(back_within_s));
     }
-    assert!(
-        handshakes.iter().all(|handshakes| *handshakes <= 200),
-        "{handshakes:?}"
-    );
-    assert!(handshakes[9] <= 20, "{handshakes:?}");
-    client.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_client_returns_within_a_second_of_the_quick_restart_of_a_drained_edge() {
+    let world = World::new();
+    let (net, [near, _], places) = two_edges(&world);
+    let client = Client::connect(client_of(&net, &[&near], 1)).await.unwrap();
+    sleep(Duration::from_secs(60)).await;
+    places[0].set(Admission::Silent);
+    world.drain("near", Vec::new());
+    sleep(Duration::from_secs(4)).await;
+    places[0].set(Admission::Open);
+    let took = until_at(&client, "near").await;
+    assert!(!took.is_zero() && took < Duration::from_secs(1), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_network_change_does_not_shorten_the_wait_after_a_refused_login() {
+    let net = Net::new(&World::new());
+    let (edge, place) = net.edge("full", 20);
+    let client = Client::start(client_of(&net, &[&edge], 1)).unwrap();
+    for _ in 0..9 {
+        sleep(Duration::from_secs(2)).await;
+        client.rebind().await.unwrap();
+    }
+    assert_eq!(place.handshakes(), 1);
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(place.handshakes(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -405,7 +405,9 @@ impl Connection {
     }
 
     async fn refuse(&mut self, code: Code) -> Option<()> {
-        self.answer(Error::new(0, code, "not this one")).await;
+        let mut error = Error::new(0, code, "not this one");
+        error.retry_after_ms = 20_000 * u32::from(code == Code::Overloaded);
+        self.answer(error).await;
         self.link.close(u32::from(code.number()), "not this one");
         None
     }
@@ -425,6 +427,7 @@ impl Connection {
             Message::Authenticate(_) if self.edge == "restricted" => {
                 return self.refuse(Code::AppUnknown).await;
             }
+            Message::Authenticate(_) if self.edge == "full" => return self.refuse(Code::Overloaded).await,
             Message::Authenticate(_) => self.open_session().await,
             Message::Send(m) => return self.send(m).await,
             Message::Subscribe(m) => {
