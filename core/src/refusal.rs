@@ -1,5 +1,7 @@
 //! Constructors for the refusals that all layers return.
 
+use std::time::Duration;
+
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 
@@ -8,6 +10,14 @@ pub(crate) fn refused(code: Code, text: impl Into<String>) -> Refusal {
     Refusal::Code {
         code,
         text: text.into(),
+    }
+}
+
+/// The refusal of a shed request, with the delay before its retry.
+pub(crate) fn overloaded(text: impl Into<String>, delay: Duration) -> Refusal {
+    Refusal::Overloaded {
+        text: text.into(),
+        retry_after_ms: u32::try_from(delay.as_millis()).unwrap_or(u32::MAX),
     }
 }
 

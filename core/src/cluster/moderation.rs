@@ -8,6 +8,7 @@ mod matcher;
 mod policies;
 mod slots;
 mod verdicts;
+mod window;
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! Calls of pre-send hooks. A call outlives the attempt that started it, and a later attempt collects its verdict.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,26 +13,35 @@ use throng_protocol::cluster::moderation::{
 };
 use throng_protocol::cluster::{GroupLimits, Refusal};
 use throng_protocol::code::Code;
+use throng_protocol::ids::AppId;
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
+use throng_transport::overload::Queue;
+use throng_transport::work;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::breakers::Breakers;
 use super::slots::Slots;
 use super::verdicts::Verdicts;
-use crate::counters::ModerationCounters;
-use crate::refusal::refused;
+use super::window::{Ticket, Window};
+use crate::counters::Counters;
+use crate::refusal::{overloaded, refused};
+
+/// How long a call waits for room in its hook's window. It absorbs a burst, and ends before the attempt's wait for the verdict.
+const TURN_WAIT: Duration = Duration::from_millis(400);
 
 /// A hook with its health on this node, which a change of the hook resets.
 #[derive(Debug)]
 pub(crate) struct LoadedHook {
     pub config: Hook,
     health: Mutex<(Breakers, HookStatus)>,
+    window: Mutex<Window>,
 }
 
 impl LoadedHook {
     pub(super) fn new(config: Hook) -> Self {
         Self {
+            window: Mutex::new(Window::new(Duration::from_millis(config.timeout_ms.into()))),
             config,
             health: Mutex::default(),
         }
@@ -52,22 +64,64 @@ impl LoadedHook {
         }
     }
 
-    /// Records the result of a call, and returns its verdict.
-    fn settle(&self, review: &Review, result: Result<Verdict, HookFailure>) -> Verdict {
+    fn overloaded(&self, app: &AppId, counters: &Counters) -> Refusal {
+        counters.moderation.count_hook("overloaded");
+        counters.overloads.record(Queue::Hook, Some(app));
+        let delay = self.window.lock().retry_after(Instant::now());
+        overloaded("too many messages are under review", delay)
+    }
+
+    /// Waits for room in the window; `None` if there is none in time.
+    async fn turn(&self, review: &Review) -> Option<Ticket> {
+        let (ticket, turn) = self.window.lock().enqueue(&review.group, Instant::now());
+        let _ = timeout(TURN_WAIT, turn.cancelled()).await;
+        (!self.window.lock().withdraw(ticket)).then_some(ticket)
+    }
+
+    /// Calls the hook until the window's deadline, which may move.
+    async fn call(
+        &self,
+        client: &dyn HookClient,
+        review: &Review,
+        ticket: Ticket,
+    ) -> Result<Verdict, HookFailure> {
+        let mut call = client.call(&self.config, review);
+        let next_deadline = || self.window.lock().deadline(ticket);
+        while let Some(deadline) = next_deadline() {
+            match timeout_at(deadline, &mut call).await {
+                Ok(result) => return result,
+                Err(_) if next_deadline() == Some(deadline) => break,
+                Err(_) => {}
+            }
+        }
+        Err(FailureKind::Timeout.because(format!("no response within {} ms", self.config.timeout_ms)))
+    }
+
+    /// Records the result of a call, and returns its verdict; `None` if the hook is overloaded.
+    fn settle(
+        &self,
+        review: &Review,
+        ticket: Ticket,
+        result: Result<Verdict, HookFailure>,
+    ) -> Option<Verdict> {
+        let now = Instant::now();
         let mut health = self.health.lock();
         let (breakers, status) = &mut *health;
         let Review {
             app, group, at_ms, ..
         } = review;
         status.calls += 1;
-        let text = match result {
+        let HookFailure { kind, text } = match result {
             Ok(verdict) => {
                 breakers.succeed(group);
-                return verdict;
+                self.window.lock().succeed(ticket, now);
+                return Some(verdict);
             }
-            Err(failure) => failure.text,
+            Err(failure) => failure,
         };
-        if breakers.fail(group, Instant::now()) {
+        let is_overload = self.window.lock().fail(ticket, review.id, kind, now);
+        // An overloaded receiver can refuse any number of calls between two verdicts. Timeouts always count: it may hang for this group.
+        if (!is_overload || kind == FailureKind::Timeout) && breakers.fail(group, now) {
             let hook = self.config.name.as_str();
             tracing::warn!(%app, %group, hook, cause = text.as_str(), "the circuit breaker of a pre-send hook has opened");
         }
@@ -77,14 +131,14 @@ impl LoadedHook {
             group: group.clone(),
             text,
         });
-        self.fallback()
+        (!is_overload).then(|| self.fallback())
     }
 }
 
 #[derive(Debug, Default)]
 struct Calls {
     slots: Slots,
-    /// The calls in flight, by the id of their review. Each has slots, and cancels its token at its end.
+    /// The waiting and running calls, by the id of their review. Each has slots, and cancels its token at its end.
     pending: BTreeMap<u128, CancellationToken>,
     verdicts: Verdicts,
 }
@@ -104,10 +158,10 @@ impl Hooks {
         hook: &Arc<LoadedHook>,
         review: Review,
         limits: GroupLimits,
-        counters: &ModerationCounters,
+        counters: &Counters,
         deadline: Instant,
     ) -> Result<Verdict, Refusal> {
-        let (id, now) = (review.id, Instant::now());
+        let (id, app, now) = (review.id, review.app.clone(), Instant::now());
         let ended = {
             let mut calls = self.calls.lock();
             if let Some(verdict) = calls.verdicts.read(id, now) {
@@ -121,35 +175,41 @@ impl Hooks {
                 let client =
                     client.ok_or_else(|| refused(Code::Unavailable, "the node cannot call hooks yet"))?;
                 if !hook.health.lock().0.admit(&review.group, now) {
-                    counters.count_hook("breaker_open");
+                    counters.moderation.count_hook("breaker_open");
                     return Ok(hook.fallback());
                 }
                 if !calls.slots.take(&review.app, &review.group, size(&review)) {
-                    counters.count_hook("overloaded");
-                    return Err(refused(
-                        Code::Overloaded,
-                        "too many messages of the group are under review",
-                    ));
+                    return Err(hook.overloaded(&app, counters));
                 }
-                let (hooks, hook, counters) = (Arc::clone(self), Arc::clone(hook), counters.clone());
+                let (hooks, hook, counters) =
+                    (Arc::clone(self), Arc::clone(hook), counters.moderation.clone());
                 // The task holds no part of the node, so a shutdown need not wait for it.
                 tokio::spawn(async move {
-                    let result = call(&*client, &hook.config, &review, limits).await;
+                    let Some(ticket) = hook.turn(&review).await else {
+                        return hooks.finish(&review, None);
+                    };
+                    let result = hook.call(&*client, &review, ticket).await;
+                    let result = result.and_then(|verdict| validate(verdict, &review, limits));
                     counters.count_hook(result_label(&result));
-                    hooks.finish(&review, hook.settle(&review, result));
+                    hooks.finish(&review, hook.settle(&review, ticket, result));
                 });
                 calls.pending.entry(id).or_default().clone()
             }
         };
-        let _ = timeout_at(deadline, ended.cancelled()).await;
+        let waited = work::external(timeout_at(deadline, ended.cancelled())).await;
         let verdict = self.calls.lock().verdicts.read(id, Instant::now());
-        verdict.ok_or_else(|| refused(Code::UnderReview, "the message is under review"))
+        verdict.ok_or_else(|| match waited {
+            Ok(()) => hook.overloaded(&app, counters),
+            Err(_) => refused(Code::UnderReview, "the message is under review"),
+        })
     }
 
-    fn finish(&self, review: &Review, verdict: Verdict) {
+    fn finish(&self, review: &Review, verdict: Option<Verdict>) {
         let mut calls = self.calls.lock();
         calls.slots.release(&review.app, &review.group, size(review));
-        calls.verdicts.insert(review.id, verdict, Instant::now());
+        if let Some(verdict) = verdict {
+            calls.verdicts.insert(review.id, verdict, Instant::now());
+        }
         if let Some(ended) = calls.pending.remove(&review.id) {
             ended.cancel();
         }
@@ -161,21 +221,8 @@ fn size(review: &Review) -> usize {
     review.content.body.len() + extensions.map(|(_, value)| value.len()).sum::<usize>()
 }
 
-/// Calls a hook within its timeout, and validates a rewrite.
-async fn call(
-    client: &dyn HookClient,
-    hook: &Hook,
-    review: &Review,
-    limits: GroupLimits,
-) -> Result<Verdict, HookFailure> {
-    let called = timeout(
-        Duration::from_millis(hook.timeout_ms.into()),
-        client.call(hook, review),
-    );
-    let Ok(verdict) = called.await else {
-        return Err(FailureKind::Timeout.because(format!("no response within {} ms", hook.timeout_ms)));
-    };
-    let verdict = verdict?;
+/// Checks a rewrite against the limits.
+fn validate(verdict: Verdict, review: &Review, limits: GroupLimits) -> Result<Verdict, HookFailure> {
     if let Verdict::Rewrite { body, push_text } = &verdict {
         // Not a failure, which might allow the text that the hook objects to.
         if matches!(review.kind, ReviewKind::Extension(_)) {

@@ -239,7 +239,7 @@ async fn review(
             ctx.cluster
                 .moderation
                 .hooks
-                .review(hook, review, limits, counters, deadline)
+                .review(hook, review, limits, ctx.cluster.counters(), deadline)
                 .await?
         }
         None => Verdict::Allow,

@@ -1,0 +1,177 @@
+//! Open-loop peaks against models of receivers, in virtual time.
+
+use futures_util::future::{BoxFuture, join, join_all};
+use throng_protocol::cluster::moderation::Content;
+use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use super::*;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// It rejects every message, so an allowed one is unreviewed. It hangs for the groups `hung-N`.
+#[derive(Debug)]
+struct Receiver {
+    workers: Arc<Semaphore>,
+    service: Duration,
+    /// The calls that it holds at once, and the failure of a further one.
+    room: Arc<Semaphore>,
+    overflow: FailureKind,
+}
+
+impl HookClient for Receiver {
+    fn call<'a>(&'a self, _: &'a Hook, review: &'a Review) -> BoxFuture<'a, Result<Verdict, HookFailure>> {
+        Box::pin(async move {
+            let place = match Arc::clone(&self.room).try_acquire_owned() {
+                Ok(place) if !review.group.as_str().starts_with("hung") => place,
+                Err(_) if self.overflow != FailureKind::Timeout => return Err(self.overflow.because("full")),
+                _ => return std::future::pending().await,
+            };
+            let (workers, service) = (Arc::clone(&self.workers), self.service);
+            // It also works on abandoned calls.
+            let work = tokio::spawn(async move {
+                let _held = (place, workers.acquire().await);
+                sleep(service).await;
+            });
+            work.await.unwrap();
+            Ok(Verdict::Reject(String::new()))
+        })
+    }
+}
+
+/// Core nodes with one receiver.
+struct Nodes(Vec<(Arc<Hooks>, Arc<LoadedHook>, Counters)>);
+
+impl Nodes {
+    fn new(count: usize, workers: u32, service_ms: u32, (room, overflow): (usize, FailureKind)) -> Self {
+        let receiver: Arc<dyn HookClient> = Arc::new(Receiver {
+            workers: Arc::new(Semaphore::new(workers as usize)),
+            service: Duration::from_millis(service_ms.into()),
+            room: Arc::new(Semaphore::new(room)),
+            overflow,
+        });
+        let node = |_| {
+            let hooks = Arc::new(Hooks::default());
+            hooks.client.set(Arc::clone(&receiver)).unwrap();
+            let hook = LoadedHook::new(Hook {
+                name: "review".to_owned(),
+                url: String::new(),
+                secret: String::new(),
+                timeout_ms: TIMEOUT.as_millis() as u32,
+                fails_open: true,
+            });
+            (hooks, Arc::new(hook), Counters::default())
+        };
+        Self((0..count).map(node).collect())
+    }
+
+    /// Retries a message until it has a verdict.
+    async fn send(&self, number: u32, group: &str) -> Verdict {
+        let (hooks, hook, counters) = &self.0[number as usize % self.0.len()];
+        let id = group
+            .bytes()
+            .fold(u128::from(number), |id, byte| (id << 8) | u128::from(byte));
+        loop {
+            let review = Review {
+                id,
+                at_ms: 0,
+                kind: ReviewKind::Send,
+                app: AppId::new("app").unwrap(),
+                group: GroupId::new(group).unwrap(),
+                channel: ChannelId::new("hall").unwrap(),
+                sender: UserId::new("bob").unwrap(),
+                roles: Vec::new(),
+                content_type: String::new(),
+                targets: Vec::new(),
+                content: Content::default(),
+                file_urls: Vec::new(),
+            };
+            let deadline = Instant::now() + TIMEOUT / 2;
+            let wait_ms = match hooks
+                .review(hook, review, GroupLimits::default(), counters, deadline)
+                .await
+            {
+                Ok(verdict) => return verdict,
+                Err(Refusal::Overloaded {
+                    retry_after_ms: wait_ms @ 1..,
+                    ..
+                }) => wait_ms,
+                Err(Refusal::Code {
+                    code: Code::UnderReview,
+                    ..
+                }) => 100,
+                Err(other) => panic!("{other:?}"),
+            };
+            sleep(Duration::from_millis(wait_ms.into())).await;
+        }
+    }
+
+    /// Offers messages for 10 s. Returns the share of unreviewed ones, and the longest wait.
+    async fn offer(&self, rate: u32, name: &str, groups: u32) -> (f64, Duration) {
+        let sends = (0..10 * rate).map(|number| async move {
+            sleep(Duration::from_secs(number.into()) / rate).await;
+            let began = Instant::now();
+            (
+                self.send(number, &format!("{name}-{}", number % groups)).await,
+                began.elapsed(),
+            )
+        });
+        let results = timeout(Duration::from_secs(300), join_all(sends)).await.unwrap();
+        let unreviewed = results.iter().filter(|(verdict, _)| *verdict == Verdict::Allow);
+        let longest = results.iter().map(|(_, wait)| *wait).max().unwrap();
+        (unreviewed.count() as f64 / results.len() as f64, longest)
+    }
+}
+
+const QUEUES: (usize, FailureKind) = (10_000, FailureKind::Timeout);
+
+#[tokio::test(start_paused = true)]
+async fn five_times_a_hooks_capacity_is_reviewed_at_nearly_that_capacity() {
+    let mut misses = Vec::new();
+    for case @ (nodes, groups, workers, service_ms, room) in [
+        (1, 1, 4, 100, QUEUES),
+        (1, 200, 4, 100, QUEUES),
+        (3, 1, 4, 100, QUEUES),
+        (3, 10, 1, 100, QUEUES),
+        (1, 1, 1, 500, QUEUES),
+        (1, 1, 40, 800, QUEUES),
+        (1, 1, 4, 100, (8, FailureKind::Busy)),
+        (1, 1, 4, 100, (8, FailureKind::Timeout)),
+        (1, 1, 4, 100, (8, FailureKind::Unreachable)),
+    ] {
+        let (nodes, began) = (Nodes::new(nodes, workers, service_ms, room), Instant::now());
+        let (unreviewed, _) = nodes
+            .offer(5 * workers * 1_000 / service_ms, "town", groups)
+            .await;
+        let goodput = (1.0 - unreviewed) * 50.0 / began.elapsed().as_secs_f64();
+        println!("{case:?}: {unreviewed:.3} unreviewed, goodput {goodput:.2}");
+        misses.extend((unreviewed > 0.05 || goodput < 0.8).then_some(case));
+    }
+    assert_eq!(misses, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hung_or_dead_hook_triggers_on_failure_under_any_load() {
+    for failure in [FailureKind::Timeout, FailureKind::Unreachable, FailureKind::Busy] {
+        for (rate, groups, timeouts) in [(1, 1, 1), (200, 1, 8), (200, 200, 8)] {
+            let (unreviewed, longest) = Nodes::new(1, 0, 0, (0, failure))
+                .offer(rate, "town", groups)
+                .await;
+            assert!(
+                unreviewed >= 1.0 && longest <= timeouts * TIMEOUT,
+                "{failure:?} {rate} {groups}: {longest:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_is_reviewed_in_time_beside_a_flooding_or_a_hanging_one() {
+    for (other, expected, wait_max) in [("town", 0.0, TIMEOUT), ("hung", 1.0, TIMEOUT / 10)] {
+        let nodes = Nodes::new(1, 4, 100, QUEUES);
+        let (loud, quiet) = join(nodes.offer(200, other, 1), nodes.offer(5, "quiet", 1)).await;
+        assert_eq!((loud.0, quiet.0), (expected, 0.0), "{other}");
+        assert!(quiet.1 <= wait_max, "{other}: {quiet:?}");
+    }
+}
