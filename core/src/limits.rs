@@ -588,8 +588,11 @@ pub const FILE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits for the store to confirm an upload. It leaves time for a read barrier and a commit within an edge's attempt.
 pub const FILE_CHECK_WAIT: Duration = Duration::from_millis(400);
 
-/// The maximum number of uploads that a node is confirming with the store. Further ones get `unavailable`.
+/// The maximum number of uploads that a node is confirming with the store. Further ones are refused.
 pub const FILE_CHECKS_MAX: usize = 256;
+
+/// The maximum number of requests that wait for the store's credentials: a small part of an edge's lane.
+pub(crate) const FILE_SIGNATURES_MAX: usize = 256;
 
 /// Concurrent deletions of objects per shard: 300 per second at a store's usual latency.
 pub const FILE_DELETIONS_IN_FLIGHT: usize = 16;

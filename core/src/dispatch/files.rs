@@ -6,22 +6,25 @@ mod verify;
 
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use throng_protocol::cluster::files::{FileStore, FilesReply, FilesRequest, SignedUrls, StoreCall};
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, By, Refusal, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Position, ShardId};
+use throng_protocol::ids::{AppId, Position, ShardId};
 use throng_protocol::model::Attachment;
 use throng_protocol::placement::Plane;
 use throng_state::files::{self, NamedFile, Upload};
-use tokio::time::timeout;
+use throng_transport::overload::Queue;
+use throng_transport::{RetryPacer, work};
+use tokio::time::{Instant, timeout};
 
 use super::authorization::{claims, writer};
 use super::message::{self, ShardChannel};
 use super::{Context, file_ownership, upgrade};
 use crate::counters::FileCounters;
-use crate::limits::FILE_CALL_TIMEOUT;
-use crate::refusal::{denied, refused};
+use crate::limits::{FILE_CALL_TIMEOUT, FILE_CHECKS_MAX, FILE_SIGNATURES_MAX};
+use crate::refusal::{denied, overloaded, refused};
 use crate::settings::FileSettings;
 use crate::shard::replica::Replica;
 
@@ -31,6 +34,9 @@ pub(crate) struct Files {
     /// Set by the process that runs the node.
     pub store: OnceLock<Arc<dyn FileStore>>,
     checks: upload::Checks,
+    /// Each pending signature holds a clone.
+    signing: Arc<()>,
+    retries: Mutex<RetryPacer>,
 }
 
 pub(super) async fn execute(ctx: &Context, request: FilesRequest) -> Answer {
@@ -116,8 +122,7 @@ pub(super) async fn sign_downloads(
     for named in found {
         let key = named.file.object(shard);
         let signing = store(ctx)?.sign_download(&key, &named.media_type, &named.name, lifetime_s);
-        let url = call(&ctx.cluster.counters().files, signing).await;
-        urls.push((named.file.id, url.map_err(unavailable)?));
+        urls.push((named.file.id, sign(ctx, signing).await?));
     }
     Ok(SignedUrls {
         urls,
@@ -144,6 +149,24 @@ fn store(ctx: &Context) -> Result<&Arc<dyn FileStore>, Refusal> {
             false => refused(Code::NotSupported, "attachments need the setting `files.url`"),
         }
     })
+}
+
+/// Waits for a signature, which takes time only while the store's credentials are being fetched.
+async fn sign<T>(ctx: &Context, signing: StoreCall<'_, T>) -> Result<T, Refusal> {
+    if Arc::strong_count(&ctx.files.signing) > FILE_SIGNATURES_MAX {
+        return Err(shed(ctx, None));
+    }
+    let _pending = Arc::clone(&ctx.files.signing);
+    let signed = work::external(call(&ctx.cluster.counters().files, signing));
+    signed.await.map_err(unavailable)
+}
+
+/// Refuses a request for which a slow store has no room. Retries are paced for calls that run until their timeout.
+fn shed(ctx: &Context, app: Option<&AppId>) -> Refusal {
+    ctx.cluster.counters().overloads.record(Queue::FileStore, app);
+    let rate = FILE_CHECKS_MAX as f64 / FILE_CALL_TIMEOUT.as_secs_f64();
+    let delay = ctx.files.retries.lock().refuse(1, rate, Instant::now());
+    overloaded("too many requests are waiting for the file store", delay)
 }
 
 /// Limits the duration of a call to the store, and counts its failure.

@@ -95,7 +95,8 @@ impl Search<'_> {
         let prepared_by = deadline(ctx);
         require_enabled(ctx, self.of.app, prepared_by).await?;
         let limit = self.validate()?;
-        let _turn = ctx.searches.group_turn(self.of, prepared_by).await?;
+        let overloads = &ctx.cluster.counters().overloads;
+        let _turn = ctx.searches.group_turn(self.of, prepared_by, overloads).await?;
         let shards = self.shards(&replica)?;
         let sender = match &self.sender {
             Some(user) => match known_number(ctx, self.of.app, user, prepared_by).await? {

@@ -9,14 +9,15 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::files::SignedUpload;
 use throng_protocol::code::Code;
-use throng_protocol::ids::ClientMessageId;
+use throng_protocol::ids::{AppId, ClientMessageId};
 use throng_protocol::model::inline_type;
 use throng_protocol::rate_limit::{Kind, upload_cost};
 use throng_state::command::{Command, MessageCommand};
 use throng_state::files::{self, FileCommand, Upload};
-use tokio::time::{Instant, timeout};
+use throng_transport::work;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{call, settings, store, unavailable};
+use super::{call, settings, shed, sign, store, unavailable};
 use crate::cluster::rate_limits::{Demand, Outcome};
 use crate::dispatch::Context;
 use crate::limits::{FILE_CALL_TIMEOUT, FILE_CHECK_WAIT, FILE_CHECKS_MAX};
@@ -61,7 +62,7 @@ pub(super) async fn prepare(
         Some(false) => {
             // Repeats must not queue behind the store: an edge that gets no answer in time forgets the shard's leader.
             drop(attempt);
-            if let Some(found) = object_size(ctx, &key).await? {
+            if let Some(found) = work::external(object_size(ctx, &upload.claims.app, &key)).await? {
                 // A recovery has lost the record of this object, and no `PUT` can replace it.
                 if found != size {
                     let text = "the store has a file of another size with this id; use a new id";
@@ -83,7 +84,7 @@ pub(super) async fn prepare(
     }
     let media_type = inline_type(&upload.media_type).unwrap_or("application/octet-stream");
     let signing = store.sign_upload(&key, size, media_type, settings.url_lifetime_s);
-    call(counters, signing).await.map(Some).map_err(unavailable)
+    sign(ctx, signing).await.map(Some)
 }
 
 pub(super) async fn commit(replica: &Replica, command: FileCommand) -> Result<(), Refusal> {
@@ -92,7 +93,7 @@ pub(super) async fn commit(replica: &Replica, command: FileCommand) -> Result<()
 }
 
 /// The size of an object, if the store responds in time.
-async fn object_size(ctx: &Context, key: &str) -> Result<Option<u64>, Refusal> {
+async fn object_size(ctx: &Context, app: &AppId, key: &str) -> Result<Option<u64>, Refusal> {
     let slow = || refused(Code::Unavailable, "the file store has not responded yet");
     let check = {
         let mut checks = ctx.files.checks.lock();
@@ -106,9 +107,24 @@ async fn object_size(ctx: &Context, key: &str) -> Result<Option<u64>, Refusal> {
             tokio::spawn(check.clone());
             checks.insert(key.to_owned(), (Instant::now(), check));
         }
-        checks.get(key).ok_or_else(slow)?.1.clone()
+        let is_stuck = |(started, check): &(Instant, Check)| {
+            check
+                .peek()
+                .map_or_else(|| started.elapsed() >= FILE_CHECK_WAIT, Result::is_err)
+        };
+        match checks.get(key) {
+            Some((_, check)) => check.clone(),
+            None if checks.values().any(is_stuck) => return Err(shed(ctx, Some(app))),
+            // A burst, for which a healthy store has room in a moment.
+            None => return Err(slow()),
+        }
     };
-    let size = timeout(FILE_CHECK_WAIT, check).await.map_err(|_| slow())?;
+    let deadline = Instant::now() + FILE_CHECK_WAIT;
+    let size = timeout_at(deadline, check).await.map_err(|_| slow())?;
+    if size.is_err() {
+        // Otherwise the retries against a store that fails at once would occupy the node's CPU.
+        sleep_until(deadline).await;
+    }
     ctx.files.checks.lock().remove(key);
     size.map_err(unavailable)
 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
-use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
 use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
 use throng_protocol::rate::{Bucket, Rate};
 use throng_protocol::rate_limit::{Kind, Limit, Limited, Subject};
-use throng_transport::{FairGate, Permit};
+use throng_transport::overload::{Overloads, Queue};
+use throng_transport::{FairGate, Permit, RetryPacer};
 use tokio::time::Instant;
 
 use crate::limits::{SEARCH_BUCKETS_MAX, SEARCH_BURST_SECONDS, SEARCH_GROUP_QUEUE, SEARCH_SHARD_QUEUE};
-use crate::refusal::refused;
+use crate::refusal::overloaded;
 
 #[derive(Debug)]
 pub(crate) struct Admission {
@@ -22,6 +22,7 @@ pub(crate) struct Admission {
     groups: FairGate,
     /// Separate from `groups`, whose holders wait for these turns.
     shards: FairGate,
+    retries: Mutex<RetryPacer>,
 }
 
 impl Default for Admission {
@@ -30,6 +31,7 @@ impl Default for Admission {
             buckets: Mutex::default(),
             groups: FairGate::new(SEARCH_GROUP_QUEUE),
             shards: FairGate::new(SEARCH_SHARD_QUEUE),
+            retries: Mutex::default(),
         }
     }
 }
@@ -79,15 +81,17 @@ impl Admission {
         &self,
         of: GroupRef<'_>,
         deadline: Instant,
+        overloads: &Overloads,
     ) -> Result<Permit<'_>, Refusal> {
         let wait = deadline.saturating_duration_since(Instant::now());
         let turn = self.groups.enter(1, wait, || Some(Flow::group(of.app, of.group)));
         let turn = turn.await;
         turn.map_err(|reason| {
-            refused(
-                Code::Overloaded,
-                format!("too many searches are pending: {reason}"),
-            )
+            overloads.record(Queue::Search, Some(of.app));
+            // With a slow engine, a search holds its turn for about a second.
+            let rate = SEARCH_GROUP_QUEUE.capacity as f64;
+            let delay = self.retries.lock().refuse(1, rate, Instant::now());
+            overloaded(format!("too many searches are pending: {reason}"), delay)
         })
     }
 
