@@ -10,8 +10,12 @@ use ring::digest::{SHA256, digest};
 use ring::hmac;
 use tempfile::NamedTempFile;
 use throng_protocol::hex;
+use tokio::sync::Semaphore;
 
 use crate::Terms;
+
+/// The concurrent file operations. A hung mount must not take the runtime's 512 blocking threads, which snapshots and metrics need.
+const THREADS_MAX: usize = 64;
 
 /// The subdirectory of unfinished uploads, and the beginning of their names.
 const INCOMING: &str = "incoming";
@@ -151,7 +155,13 @@ pub(crate) fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await?
+    static THREADS: Semaphore = Semaphore::const_new(THREADS_MAX);
+    let permit = THREADS.acquire().await;
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    });
+    task.await?
 }
 
 fn unfinished(directory: &Path) -> io::Result<NamedTempFile> {

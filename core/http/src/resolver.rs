@@ -1,11 +1,18 @@
 //! Resolves the name of each new connection once. The client connects only to the addresses that were checked here, which defeats DNS
 //! rebinding.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::sync::Arc;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use tokio::sync::{Mutex, Semaphore};
 
 use crate::allowlist::{Reach, check_addresses};
+
+/// The concurrent lookups of one name. They cannot be cancelled, so a hung name server would otherwise take all blocking threads.
+const LOOKUPS_MAX: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Resolver(pub Reach);
@@ -18,7 +25,7 @@ impl Resolve for Resolver {
             // RFC 6761 reserves these names for loopback, but not every resolver implements that.
             let addresses: Vec<SocketAddr> = match name.ends_with(".localhost") {
                 true => vec![(Ipv4Addr::LOCALHOST, 0).into(), (Ipv6Addr::LOCALHOST, 0).into()],
-                false => tokio::net::lookup_host((name, 0)).await?.collect(),
+                false => lookup(name.to_owned()).await?,
             };
             if reach == Reach::Public {
                 check_addresses(name, addresses.iter().map(SocketAddr::ip))?;
@@ -26,4 +33,20 @@ impl Resolve for Resolver {
             Ok(Box::new(addresses.into_iter()) as Addrs)
         })
     }
+}
+
+async fn lookup(name: String) -> io::Result<Vec<SocketAddr>> {
+    static NAMES: Mutex<BTreeMap<String, Arc<Semaphore>>> = Mutex::const_new(BTreeMap::new());
+    let turns = {
+        let mut names = NAMES.lock().await;
+        names.retain(|_, turns| Arc::strong_count(turns) > 1);
+        let entry = names.entry(name.clone());
+        Arc::clone(entry.or_insert_with(|| Arc::new(Semaphore::new(LOOKUPS_MAX))))
+    };
+    let turn = turns.acquire_owned().await;
+    let task = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        (name, 0).to_socket_addrs().map(Iterator::collect)
+    });
+    task.await?
 }
