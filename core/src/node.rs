@@ -30,6 +30,7 @@ use throng_protocol::placement::META_SHARD;
 use throng_protocol::rate_limit::Kind;
 use throng_raft_store::NodeStore;
 use throng_search::Engine;
+use throng_transport::overload::Overloads;
 use throng_transport::{CertificatesInUse, ClusterEndpoint};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -410,6 +411,12 @@ impl BackEnds {
     pub fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
         let demand = Demand::new(app, group, Kind::ApiCall);
         self.ctx.cluster.rate_limits.admit(&demand).map(drop)
+    }
+
+    /// The node's counts of shed work.
+    #[doc(hidden)]
+    pub fn overloads(&self) -> Overloads {
+        self.ctx.cluster.counters().overloads.clone()
     }
 }
 

@@ -2,12 +2,14 @@
 //! name the encoding that was found and the fix.
 
 use std::str;
+use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 
+use crate::admission::Call;
 use crate::error::ApiError;
 use crate::limits::BODY_BYTES_MAX;
 
@@ -34,14 +36,18 @@ const COMPRESSIONS: &[&str] = &[
 pub struct Text(Bytes);
 
 impl Text {
-    /// Reads the whole body.
+    /// Reads the whole body, and then waits for the call's turn.
     pub async fn of(request: Request) -> Result<Self, ApiError> {
+        let call = request.extensions().get::<Arc<Call>>().cloned();
         let compressed = compressed(request.headers());
         let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
         let body = body.map_err(|error| match error.is::<LengthLimitError>() {
             true => ApiError::too_large(format!("the body exceeds {BODY_BYTES_MAX} bytes")),
             false => ApiError::invalid(format!("the body is incomplete: {error}")),
         })?;
+        if let Some(call) = call {
+            call.await_turn().await?;
+        }
         let body = body.to_bytes();
         match compressed {
             Some(coding) if !body.is_empty() => Err(ApiError::compressed(&coding)),

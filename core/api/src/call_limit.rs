@@ -1,11 +1,14 @@
 //! The rate limit on calls of the Server API (`api_call`), which the node that takes a call charges after authentication.
 
+use std::sync::Arc;
+
 use axum::extract::{FromRequestParts as _, MatchedPath, RawPathParams};
 use axum::http::Method;
 use axum::http::request::Parts;
 use throng_protocol::ids::{AppId, GroupId};
 
 use crate::Api;
+use crate::admission::{Call, Class};
 use crate::error::ApiError;
 
 /// Whether a route is never limited: moderation must work during a flood, a back end must be able to lift its own limit, and an
@@ -26,15 +29,23 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
     }
 }
 
-/// Charges a call to its app, and to the group in its path.
+/// Admits a call, and charges it to its app and to the group in its path. A call with a body awaits its turn once that is read.
 pub async fn admit(api: &Api, app: &AppId, parts: &mut Parts) -> Result<(), ApiError> {
-    let route = parts.extensions.get::<MatchedPath>();
-    if route.is_some_and(|route| is_exempt(&parts.method, route.as_str())) {
-        return Ok(());
-    }
     // The handler reports an invalid name.
     let names = RawPathParams::from_request_parts(parts, api).await.ok();
     let group = names.iter().flatten().find(|(key, _)| *key == "group");
     let group = group.and_then(|(_, name)| GroupId::new(name).ok());
-    Ok(api.cluster.admit_call(app, group.as_ref())?)
+    let route = parts.extensions.get().map_or("", MatchedPath::as_str);
+    let call = parts
+        .extensions
+        .get::<Arc<Call>>()
+        .expect("the router tracks every call");
+    call.take_share(Class::of(&parts.method, route), app, group.as_ref())?;
+    if !is_exempt(&parts.method, route) {
+        api.cluster.admit_call(app, group.as_ref())?;
+    }
+    if !api.parameters.takes_body(parts) {
+        call.await_turn().await?;
+    }
+    Ok(())
 }

@@ -1,8 +1,8 @@
 //! Error responses: the protocol's error codes mapped to HTTP statuses.
 
-use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use serde::Serialize;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::{Class, Code};
@@ -253,9 +253,10 @@ impl From<ApiError> for ErrorDetail {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let (status, error) = (self.status, ErrorDetail::from(self));
+        let (status, code, error) = (self.status, self.code, ErrorDetail::from(self));
         let (retryable, retry_after_ms) = (error.retryable, error.retry_after_ms);
-        let body = Json(ErrorBody { error });
+        // Admission control reads the code.
+        let body = (Extension(code), Json(ErrorBody { error }));
         match status {
             StatusCode::UNAUTHORIZED => {
                 (status, [(header::WWW_AUTHENTICATE, "Bearer")], body).into_response()

@@ -1,7 +1,7 @@
 //! The Server API: HTTP and JSON for app back ends, which own groups, channels and memberships.
 //!
 //! ```text
-//!  back end ──TLS──► serve ──► router ──► caller (API key) ──► handlers ──► Cluster::ask
+//!  back end ──TLS──► serve ──► router ──► caller (API key) ──► admission ──► handlers ──► Cluster::ask
 //! ```
 //!
 //! Each handler translates an HTTP request into cluster requests and their replies into JSON. The same
@@ -13,6 +13,7 @@
 
 mod access;
 mod access_requests;
+mod admission;
 mod allowed_reactions;
 mod annotations;
 mod badges;
@@ -96,10 +97,12 @@ use throng_protocol::placement::ClusterMap;
 pub use annotations::Annotations as AnnotationsJson;
 pub use key::Key;
 pub use limits::UNIX_MS_MIN;
-pub use serve::serve;
+pub use serve::{serve, serve_at_most};
 
 use throng_transport::clock::now_ms;
+use throng_transport::overload::Overloads;
 
+use crate::admission::Admission;
 use crate::error::ApiError;
 use crate::known_keys::KnownKeys;
 use crate::parameters::KnownParameters;
@@ -113,6 +116,12 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// not limited.
     fn admit_call(&self, _app: &AppId, _group: Option<&GroupId>) -> Result<(), Refusal> {
         Ok(())
+    }
+
+    /// The node's counts of shed work, to which refused calls are added.
+    #[doc(hidden)]
+    fn overloads(&self) -> Overloads {
+        Overloads::default()
     }
 
     /// Whether a shard is known to have an outage, as opposed to an election.
@@ -136,6 +145,10 @@ struct Api {
 
 impl Api {
     async fn ask(&self, request: Request) -> Result<Reply, ApiError> {
+        // A fence waits for the slowest of its shards, even for one that is down.
+        if matches!(request, Request::Fence { .. }) {
+            admission::ignore_latency();
+        }
         Ok(self.cluster.ask(request).await?)
     }
 
@@ -167,6 +180,10 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .layer(middleware::from_fn_with_state(
             Arc::clone(&parameters),
             parameters::measure_body,
+        ))
+        .layer(middleware::from_fn_with_state(
+            Arc::new(Admission::new(cluster.overloads())),
+            admission::track,
         ))
         .with_state(Api {
             cluster,

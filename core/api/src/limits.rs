@@ -2,15 +2,35 @@
 
 use std::time::Duration;
 
+use throng_protocol::fair::Bounds;
+
 /// Maximum request body: 128 KiB of text, where JSON may escape each byte as six.
 pub const BODY_BYTES_MAX: usize = 1024 * 1024;
 
 /// Read buffer per connection, which also bounds the request head. It fills before authentication.
 pub const BUFFER_BYTES: usize = 32 * 1024;
 
-/// Maximum concurrent connections; further ones wait in the accept queue. Back ends are few and reuse
-/// connections.
-pub const CONNECTIONS_MAX: usize = 1_024;
+/// Maximum authenticated calls in flight. One app gets half of them for one class of calls.
+pub const CALLS_MAX: usize = 2_048;
+
+/// The largest adaptive limit of concurrent calls, and the queue before it. The reserve admits 16 calls of a group without a backlog.
+pub const CALL_QUEUE: Bounds = Bounds {
+    capacity: CALLS_MAX / 2,
+    reserve: 128,
+    backlog: CALLS_MAX,
+};
+
+/// The longest wait in that queue. It outlasts an election.
+pub const CALL_QUEUE_WAIT: Duration = Duration::from_secs(2);
+
+/// Maximum concurrent connections; further ones wait in the accept queue. Calls cannot occupy them all.
+pub const CONNECTIONS_MAX: usize = CALLS_MAX + 256;
+
+/// Keep-alive is suspended while at most one connection slot in this many is free.
+pub const SPARE_CONNECTIONS_DIVISOR: usize = 16;
+
+/// Meanwhile, how often each connection is checked, and how long it must have been idle to be closed.
+pub const CROWDING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// TLS handshake timeout: two round trips plus a margin. Bounds how long a silent client holds a connection
 /// slot.
@@ -104,6 +124,9 @@ pub const WEBHOOK_URL_BYTES_MAX: usize = 2_048;
 
 /// How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s.
 pub const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The longest call of a pre-send hook. The node applies the hook's own timeout, which does not count the wait behind earlier calls.
+pub const HOOK_CALL_MAX: Duration = Duration::from_secs(30);
 
 /// The pause after a webhook's first failure. It doubles.
 pub const WEBHOOK_BACKOFF_MIN: Duration = Duration::from_secs(1);

@@ -61,6 +61,11 @@ impl KnownParameters {
         }
         Ok(())
     }
+
+    pub fn takes_body(&self, parts: &Parts) -> bool {
+        let operation = self.operation(parts.extensions.get(), &parts.method);
+        operation.is_some_and(|known| known.takes_body)
+    }
 }
 
 /// The percent-decoded names of a request's query parameters.

@@ -1,4 +1,6 @@
 //! The HTTPS listener, with a connection limit and timeouts.
+//!
+//! Near the limit it suspends keep-alive, so that the pools of some back ends cannot lock out the others.
 
 use std::io;
 use std::sync::Arc;
@@ -6,25 +8,28 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
+use axum::http::{HeaderValue, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
+use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use throng_transport::tcp::{TcpHandshake, TcpLink, TcpPort};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::body_drain::UnreadInput;
 use crate::error::ApiError;
 use crate::limits::{
-    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, REQUEST_TIMEOUT,
-    RETRY_AFTER_S, SHUTDOWN_GRACE, WRITE_TIMEOUT,
+    BUFFER_BYTES, CONNECTIONS_MAX, CROWDING_CHECK_INTERVAL, EVENTS_WAIT_MAX, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
+    REQUEST_TIMEOUT, RETRY_AFTER_S, SHUTDOWN_GRACE, SPARE_CONNECTIONS_DIVISOR, WRITE_TIMEOUT,
 };
 use crate::timeout_stream::TimeoutStream;
 use crate::{Cluster, plain_http, router};
@@ -33,16 +38,46 @@ use crate::{Cluster, plain_http, router};
 ///
 /// The future is boxed so that its body is compiled here, not in each crate that polls it.
 pub fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) -> BoxFuture<'static, ()> {
-    Box::pin(run(port, cluster, stop))
+    serve_at_most(CONNECTIONS_MAX, port, cluster, stop)
 }
 
-async fn run(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
+/// [`serve`] with another limit of connections.
+#[doc(hidden)]
+pub fn serve_at_most(
+    limit: usize,
+    port: TcpPort,
+    cluster: Arc<dyn Cluster>,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(run(limit, port, cluster, stop))
+}
+
+/// The connection slots of a listener.
+struct Slots {
+    free: Arc<Semaphore>,
+    spare: usize,
+    /// Wakes the connections when the listener becomes crowded. Polling would cost CPU time for each idle one.
+    crowded: Notify,
+}
+
+impl Slots {
+    fn is_crowded(&self) -> bool {
+        self.free.available_permits() <= self.spare
+    }
+}
+
+async fn run(limit: usize, port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
     let router = router(cluster).layer(middleware::from_fn(with_timeout));
-    let (slots, connections) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), TaskTracker::new());
+    let slots = Arc::new(Slots {
+        free: Arc::new(Semaphore::new(limit)),
+        spare: limit / SPARE_CONNECTIONS_DIVISOR,
+        crowded: Notify::new(),
+    });
+    let connections = TaskTracker::new();
     while let Some((handshake, slot)) = accept(&port, &slots, &stop).await {
-        let (router, stop) = (router.clone(), stop.clone());
+        let (router, slots, stop) = (router.clone(), Arc::clone(&slots), stop.clone());
         connections.spawn(async move {
-            connection(handshake, router, stop).await;
+            connection(handshake, router, &slots, stop).await;
             drop(slot);
         });
     }
@@ -55,16 +90,19 @@ async fn run(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) 
 /// The next connection and its slot; `None` when the node stops.
 async fn accept(
     port: &TcpPort,
-    slots: &Arc<Semaphore>,
+    slots: &Slots,
     stop: &CancellationToken,
 ) -> Option<(TcpHandshake, OwnedSemaphorePermit)> {
     loop {
         let accepted = async {
             // At the limit, new connections wait in the accept queue. The semaphore is never closed.
-            let slot = Arc::clone(slots)
+            let slot = Arc::clone(&slots.free)
                 .acquire_owned()
                 .await
                 .map_err(io::Error::other)?;
+            if slots.is_crowded() {
+                slots.crowded.notify_waiters();
+            }
             Ok::<_, io::Error>((port.accept().await?, slot))
         };
         let accepted = tokio::select! {
@@ -87,7 +125,7 @@ async fn accept(
     }
 }
 
-async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationToken) {
+async fn connection(handshake: TcpHandshake, router: Router, slots: &Slots, stop: CancellationToken) {
     let from = handshake.remote_address();
     let finished = tokio::select! {
         finished = timeout(HANDSHAKE_TIMEOUT, accept_tls(handshake)) => finished,
@@ -101,9 +139,31 @@ async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationT
         Err(_) => return tracing::debug!(%from, "Server API handshake timed out"),
     };
     let router = TowerToHyperService::new(router);
+    // A new connection gets time for its first request.
+    let busy_until = &Mutex::new(Instant::now() + HANDSHAKE_TIMEOUT);
     let service = service_fn(move |request: hyper::Request<Incoming>| {
-        router.call(request.map(|body| unread.track(body)))
+        let response = router.call(request.map(|body| unread.track(body)));
+        response.map_ok(move |mut response: Response| {
+            *busy_until.lock() = Instant::now() + CROWDING_CHECK_INTERVAL;
+            if slots.is_crowded() {
+                response
+                    .headers_mut()
+                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            response
+        })
     });
+    let evicted = async {
+        loop {
+            let crowded = slots.crowded.notified();
+            if !slots.is_crowded() {
+                crowded.await;
+            } else if Instant::now() >= *busy_until.lock() {
+                return;
+            }
+            sleep(CROWDING_CHECK_INTERVAL).await;
+        }
+    };
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .max_buf_size(BUFFER_BYTES)
@@ -111,8 +171,10 @@ async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationT
         .serve_connection(TokioIo::new(link), service);
     let mut served = std::pin::pin!(served);
     let ended = tokio::select! {
+        // A request that has arrived is read first, and gets its response.
+        biased;
         ended = served.as_mut() => ended,
-        () = stop.cancelled() => {
+        _ = stop.run_until_cancelled(evicted) => {
             served.as_mut().graceful_shutdown();
             served.await
         }

@@ -15,6 +15,7 @@ use throng_protocol::cluster::{Answer, Refusal, Request};
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_server_api::Cluster;
 use throng_server_api::webhooks::UrlPolicy;
+use throng_transport::overload::Overloads;
 use throng_transport::tcp::{TcpPort, TcpTls};
 use throng_transport::{BindError, Certificate};
 use tokio::task::JoinHandle;
@@ -46,6 +47,10 @@ impl Cluster for NodeAdapter {
 
     fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
         self.0.admit_call(app, group)
+    }
+
+    fn overloads(&self) -> Overloads {
+        self.0.overloads()
     }
 
     fn webhook_policy(&self) -> UrlPolicy {

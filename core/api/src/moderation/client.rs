@@ -1,7 +1,6 @@
 //! The HTTP side of a pre-send hook: the signed request, and the verdict in its response.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::http::{Request, StatusCode, header};
 use base64::Engine as _;
@@ -17,7 +16,7 @@ use throng_protocol::ids::{FileId, RoleId, UserId};
 use throng_protocol::model::Attachment;
 
 use crate::changes::place;
-use crate::limits::BODY_BYTES_MAX;
+use crate::limits::{BODY_BYTES_MAX, HOOK_CALL_MAX};
 use crate::webhooks::HttpTransport;
 
 /// The client for a node's hooks, under the URL rules, CAs and proxy of its webhooks.
@@ -34,7 +33,7 @@ impl HookClient for HttpHooks {
         Box::pin(async move {
             let request = request(hook, review).map_err(|text| FailureKind::Unreachable.because(text))?;
             let limits = Limits {
-                timeout: Duration::from_millis(hook.timeout_ms.into()),
+                timeout: HOOK_CALL_MAX,
                 response_bytes: BODY_BYTES_MAX,
             };
             let response = self.0.exchange(request, limits).await.map_err(|error| {
@@ -52,6 +51,8 @@ impl HookClient for HttpHooks {
                 );
                 let kind = match response.status() {
                     StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => FailureKind::Busy,
+                    // A proxy could not reach the receiver, which may be overrun.
+                    StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => FailureKind::Unreachable,
                     _ => FailureKind::BadStatus,
                 };
                 return Err(kind.because(text));

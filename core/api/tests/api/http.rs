@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use throng_server_api::{Cluster, serve};
+use throng_server_api::{Cluster, serve_at_most};
 use throng_transport::tcp::{TcpPort, TcpTls, TcpTrust};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -17,6 +17,8 @@ use crate::support::World;
 
 /// The timeout for one response.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+const CONNECTIONS: usize = 32;
 
 /// A listening Server API, with the group `town`.
 struct Served {
@@ -85,7 +87,7 @@ impl Served {
         let cluster = Arc::clone(&world.cluster) as Arc<dyn Cluster>;
         Self {
             trust: TcpTrust::ca_file(&world.ca.ca_file()).unwrap(),
-            serving: tokio::spawn(serve(port, cluster, stop.clone())),
+            serving: tokio::spawn(serve_at_most(CONNECTIONS, port, cluster, stop.clone())),
             world,
             at,
             stop,
@@ -362,5 +364,26 @@ async fn keep_alive_and_expect_continue_are_supported() {
     );
     let ended = timeout(TIMEOUT, link.read(&mut [0])).await.unwrap();
     assert_eq!(ended.unwrap(), 0);
+    served.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_make_room_for_new_ones() {
+    let served = Served::start().await;
+    let (get, mut pool) = (
+        served.lines("GET /v1/groups/town HTTP/1.1\nHost: x\nKEY"),
+        Vec::new(),
+    );
+    // Responses close the connections near the limit. The last ones make no request, and need the slots of idle ones.
+    for number in 0..2 * CONNECTIONS + 8 {
+        let mut link = timeout(TIMEOUT, served.trust.connect(served.at))
+            .await
+            .unwrap()
+            .unwrap();
+        if number < 2 * CONNECTIONS {
+            assert_eq!(exchange(&mut link, &get, b"", false).await.status, 200);
+        }
+        pool.push(link);
+    }
     served.end().await;
 }

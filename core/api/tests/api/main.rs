@@ -5,6 +5,7 @@
 mod bans;
 mod basics;
 mod blocks;
+mod bulkheads;
 mod call_limit;
 mod deletion;
 mod delivery;

@@ -37,6 +37,8 @@ pub struct RecordingCluster {
     pub leaderless: Mutex<Option<ShardId>>,
     /// The shards that are reported as down.
     pub down: Mutex<Vec<ShardId>>,
+    /// Selects the requests that get no response.
+    pub hangs: Mutex<fn(&Request) -> bool>,
 }
 
 impl RecordingCluster {
@@ -51,6 +53,9 @@ impl Cluster for RecordingCluster {
         self.requests.lock().push(request.clone());
         if matches!(&request, Request::Shard { shard, .. } if Some(*shard) == *self.leaderless.lock()) {
             return std::future::ready(Err(Refusal::NotLeader { leader: None })).boxed();
+        }
+        if self.hangs.lock()(&request) {
+            return std::future::pending().boxed();
         }
         async move { self.back_ends.ask(&request).await }.boxed()
     }
@@ -130,6 +135,7 @@ impl World {
             back_ends: node.back_ends(),
             requests: Mutex::default(),
             down: Mutex::default(),
+            hangs: Mutex::new(|_| false),
             leaderless: Mutex::default(),
         });
         let world = Self {

@@ -1,0 +1,200 @@
+//! Admission control for authenticated calls: bulkheads between apps and classes of calls, and an adaptive concurrency limit.
+//!
+//! Each call occupies a connection, so a class may take only a fraction of the calls that are still free (dynamic thresholds). The
+//! concurrency limit covers whole calls, because shedding one of a call's cluster requests would waste the others.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::middleware::Next;
+use axum::response::Response;
+use parking_lot::Mutex;
+use throng_protocol::cluster::Refusal;
+use throng_protocol::code::Code;
+use throng_protocol::fair::{Flow, Priority};
+use throng_protocol::ids::{AppId, GroupId};
+use throng_transport::overload::{Overloads, Queue};
+use throng_transport::{AdaptiveGate, Feedback, Ticket};
+
+use crate::call_limit::is_exempt;
+use crate::error::ApiError;
+use crate::limits::{CALL_QUEUE, CALL_QUEUE_WAIT, CALLS_MAX, RETRY_AFTER_S};
+
+tokio::task_local! {
+    /// The feedback of the current call, unless it fails.
+    static FEEDBACK: Cell<Feedback>;
+}
+
+/// Excludes the latency of the current call from the measurement of the load.
+pub fn ignore_latency() {
+    let _ = FEEDBACK.try_with(|feedback| feedback.set(Feedback::Inconclusive));
+}
+
+/// The calls of one node.
+#[derive(Debug)]
+pub struct Admission {
+    shares: Mutex<Shares>,
+    gate: Arc<AdaptiveGate>,
+    overloads: Overloads,
+}
+
+impl Admission {
+    pub fn new(overloads: Overloads) -> Self {
+        Self {
+            shares: Mutex::default(),
+            gate: AdaptiveGate::new(CALL_QUEUE),
+            overloads,
+        }
+    }
+
+    fn refuse(&self, app: &AppId, text: String, delay: Duration) -> ApiError {
+        self.overloads.record(Queue::ServerApi, Some(app));
+        let retry_after_ms = u32::try_from(delay.as_millis()).unwrap_or(u32::MAX);
+        Refusal::Overloaded { text, retry_after_ms }.into()
+    }
+}
+
+/// One call's part of the [`Admission`], as an extension of its request.
+#[derive(Debug)]
+pub struct Call {
+    admission: Arc<Admission>,
+    share: OnceLock<(Class, Flow)>,
+    ticket: Mutex<Option<Ticket>>,
+}
+
+/// The middleware that keeps a [`Call`] until its response.
+pub async fn track(State(admission): State<Arc<Admission>>, mut request: Request, next: Next) -> Response {
+    let call = Arc::new(Call {
+        admission,
+        share: OnceLock::new(),
+        ticket: Mutex::default(),
+    });
+    request.extensions_mut().insert(Arc::clone(&call));
+    let run = async { (next.run(request).await, FEEDBACK.with(Cell::get)) };
+    let (response, feedback) = FEEDBACK.scope(Cell::new(Feedback::SERVED), run).await;
+    if let Some(ticket) = call.ticket.lock().take() {
+        ticket.finish(match response.extensions().get::<Code>() {
+            Some(Code::Overloaded) => Feedback::Congested,
+            _ if response.status().is_server_error() => Feedback::Inconclusive,
+            _ => feedback,
+        });
+    }
+    response
+}
+
+impl Call {
+    /// Counts the call against the share of its app and class.
+    pub fn take_share(&self, class: Class, app: &AppId, group: Option<&GroupId>) -> Result<(), ApiError> {
+        if self.share.get().is_none() && !self.admission.shares.lock().take(class, app) {
+            let text = "the app has too many calls of this kind in flight on this node".to_owned();
+            let delay = Duration::from_secs(RETRY_AFTER_S).mul_f64(1.0 + rand::random::<f64>());
+            return Err(self.admission.refuse(app, text, delay));
+        }
+        let flow = group.map_or_else(|| Flow::app(app), |group| Flow::group(app, group));
+        let flow = match class {
+            Class::Moderation => flow.with(Priority::Moderation),
+            Class::Cleanup => Flow::app(app).with(Priority::Moderation),
+            _ => flow,
+        };
+        self.share.get_or_init(|| (class, flow));
+        Ok(())
+    }
+
+    /// Waits for the call's turn. Its body must have arrived, or a slow sender would look like a slow cluster.
+    pub async fn await_turn(&self) -> Result<(), ApiError> {
+        let Some((Class::Ordinary | Class::Moderation | Class::Cleanup, flow)) = self.share.get() else {
+            return Ok(());
+        };
+        let gate = &self.admission.gate;
+        let ticket = gate
+            .enter(1, CALL_QUEUE_WAIT, || flow.clone())
+            .await
+            .map_err(|reason| {
+                let text = format!("too many calls are pending on this node: {reason}");
+                self.admission
+                    .refuse(flow.owner(), text, gate.retry_after(flow, 1))
+            })?;
+        *self.ticket.lock() = Some(ticket);
+        Ok(())
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        if let Some((class, flow)) = self.share.get() {
+            self.admission.shares.lock().release(*class, flow.owner());
+        }
+    }
+}
+
+/// The calls that become slow together. Only the latency of the first three classes is a measure of the cluster's load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Class {
+    Ordinary,
+    Moderation,
+    /// Removals of single messages and reactions, of which a raid causes thousands. A ban must not queue behind them.
+    Cleanup,
+    Files,
+    Search,
+    Import,
+    /// Long polls, and tests of push providers.
+    Waiting,
+    /// Erasures and sign-outs, which wait for a revocation to take effect.
+    Revocation,
+}
+
+impl Class {
+    pub fn of(method: &Method, route: &str) -> Self {
+        match route {
+            "/v1/groups/{group}/channels/{channel}/uploads/{id}"
+            | "/v1/groups/{group}/channels/{channel}/messages/{message}/files" => Self::Files,
+            "/v1/groups/{group}/search" => Self::Search,
+            "/v1/groups/{group}/channels/{channel}/import" => Self::Import,
+            "/v1/events" | "/v1/users/{user}/push/test" => Self::Waiting,
+            "/v1/users/{user}/sign-out" => Self::Revocation,
+            "/v1/users/{user}" if method == Method::DELETE => Self::Revocation,
+            _ if route.contains("/moderation") && matches!(*method, Method::PUT | Method::DELETE) => {
+                Self::Moderation
+            }
+            _ if !is_exempt(method, route) => Self::Ordinary,
+            _ if route.contains("{message}") => Self::Cleanup,
+            _ => Self::Moderation,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Shares {
+    taken: usize,
+    /// The calls of each app in a class, and under `None` of the whole class. No count is 0.
+    owners: HashMap<(Class, Option<AppId>), usize>,
+}
+
+impl Shares {
+    /// One app gets up to half of all calls for a class, and all apps together two thirds.
+    fn take(&mut self, class: Class, app: &AppId) -> bool {
+        let keys = [(class, None), (class, Some(app.clone()))];
+        let owned: usize = keys.iter().filter_map(|key| self.owners.get(key)).sum();
+        if self.taken + owned / 2 >= CALLS_MAX {
+            return false;
+        }
+        self.taken += 1;
+        for key in keys {
+            *self.owners.entry(key).or_default() += 1;
+        }
+        true
+    }
+
+    fn release(&mut self, class: Class, app: &AppId) {
+        self.taken -= 1;
+        for key in [(class, None), (class, Some(app.clone()))] {
+            if let Some(count @ 2..) = self.owners.remove(&key) {
+                self.owners.insert(key, count - 1);
+            }
+        }
+    }
+}
