@@ -18,9 +18,6 @@ use crate::report::{Findings, Outcome};
 
 /// The interval at which the load checks for due work.
 const TICK: Duration = Duration::from_millis(10);
-/// The load pauses while this many pings are in flight. After a stall of the machine, the overdue work could otherwise queue up at the
-/// edge for longer than QUIC's probe timeout, which is short on loopback, and the probes could keep the shared cores saturated.
-const PINGS_IN_FLIGHT_MAX: u64 = 128;
 /// How far the load may fall behind its schedule, so that an edge cannot pass by slowing it down.
 const LAG_MAX: Duration = Duration::from_secs(5);
 /// How long acks and deliveries may take after the last message.
@@ -159,9 +156,6 @@ async fn load(
     while reached < began + of_a_minute(total) && lag_max <= LAG_MAX {
         ticks.tick().await;
         lag_max = lag_max.max(reached.elapsed());
-        if stats.pings_in_flight.load(Ordering::Relaxed) >= PINGS_IN_FLIGHT_MAX {
-            continue;
-        }
         reached = Instant::now().min(reached + 2 * TICK);
         while sent < total && began + of_a_minute(sent) <= reached {
             let now_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();

@@ -35,8 +35,6 @@ pub struct Stats {
     pub repeated: AtomicU64,
     /// Deliveries whose predecessor is not the last entry received.
     pub gaps: AtomicU64,
-    /// Pings that await their pong.
-    pub pings_in_flight: AtomicU64,
     /// The members that have deliveries to ack: the arrival time of the first such delivery, and the member's number.
     pub unacked: Mutex<Vec<(Instant, usize)>>,
     /// Delivery latency, measured from the time when the message was due.
@@ -52,7 +50,6 @@ impl Stats {
             delivered: AtomicU64::new(0),
             repeated: AtomicU64::new(0),
             gaps: AtomicU64::new(0),
-            pings_in_flight: AtomicU64::new(0),
             unacked: Mutex::default(),
             late_us: Mutex::new(Histogram::new_with_bounds(1, 600_000_000, 2)?),
         }))
@@ -105,7 +102,6 @@ pub struct Member {
     channel: ChannelNumber,
     progress: Arc<Mutex<ChannelProgress>>,
     requests: u64,
-    stats: Arc<Stats>,
 }
 
 impl Member {
@@ -149,7 +145,6 @@ impl Member {
             progress,
             // Start above the request ids that were used for joining and subscribing.
             requests: 1_000,
-            stats: Arc::clone(stats),
         })
     }
 
@@ -159,7 +154,6 @@ impl Member {
     }
 
     pub async fn ping(&mut self) -> Result<()> {
-        self.stats.pings_in_flight.fetch_add(1, Ordering::Relaxed);
         self.write_message(Ping { nonce: 0 }).await
     }
 
@@ -199,15 +193,12 @@ impl Member {
     }
 }
 
-/// Counts the acks, pongs and refusals on the control stream until it ends.
+/// Counts the acks and refusals on the control stream until it ends.
 async fn read_responses(mut reader: FrameReader, stats: Arc<Stats>, group: usize) {
     while let Ok(Some(frame)) = reader.next().await {
         match Message::decode(&frame) {
             Ok(Some(Message::Ack(_))) => {
                 stats.acked[group].fetch_add(1, Ordering::Relaxed);
-            }
-            Ok(Some(Message::Pong(_))) => {
-                stats.pings_in_flight.fetch_sub(1, Ordering::Relaxed);
             }
             Ok(Some(Message::Error(error))) => stats.refused(&error),
             _ => {}
