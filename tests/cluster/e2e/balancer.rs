@@ -3,10 +3,13 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
 use std::time::Instant;
 
 use rustix::process::Signal;
 use throng_cluster::nodes::{Nodes, free_ports};
+use throng_harness::cluster_file::ClusterFile;
+use throng_harness::process::{search_variable, serve};
 
 use crate::{START, throng};
 
@@ -71,4 +74,32 @@ fn an_edge_trusts_the_listed_balancers_and_reports_its_health_to_them() {
         core.kill().expect("killed");
     }
     await_health(edge, "", "503");
+}
+
+#[test]
+fn an_edge_raises_its_limit_of_open_files_and_answers_probes_when_clients_reach_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let script = r#"ulimit -Sn 100 && ulimit -Hn 240 && exec "$0" up --supervised --core-nodes 1 --dir "$1""#;
+    let mut command = Command::new("sh");
+    command.args(["-c", script]).arg(throng().path()).arg(dir.path());
+    let mut up = serve(command.env(search_variable("ENGINE"), "none")).expect("it serves");
+    let file = ClusterFile::read(dir.path()).expect("its addresses");
+    let edge = file.web_sockets[0]
+        .trim_start_matches("ws://")
+        .trim_end_matches('/');
+    let upgrade = |_| {
+        let mut stream = TcpStream::connect(edge).ok()?;
+        stream.set_read_timeout(Some(START)).ok()?;
+        stream.write_all(UPGRADE.as_bytes()).ok()?;
+        stream.read_exact(&mut [0; 12]).ok().map(|()| stream)
+    };
+    let clients: Vec<TcpStream> = (0..240).map_while(upgrade).collect();
+    assert!((100..180).contains(&clients.len()), "{} clients", clients.len());
+    let observe = file.cores_and_edges().1[0].observe().expect("a port").parse();
+    assert_eq!(
+        status(observe.expect("an address"), "", "GET /healthz HTTP/1.0\r\n\r\n"),
+        "200"
+    );
+    drop(clients);
+    up.close(START).expect("it stops");
 }

@@ -15,6 +15,8 @@ use crate::process;
 pub struct ClusterFile {
     /// The `host:port` of each edge, for clients.
     pub edges: Vec<String>,
+    /// The WebSocket URL of each edge.
+    pub web_sockets: Vec<String>,
     /// The CA that clients trust.
     pub ca_cert: PathBuf,
     /// The app for which tools issue tokens.
