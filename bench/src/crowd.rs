@@ -9,6 +9,7 @@ pub mod channel;
 pub mod hold;
 pub mod idle;
 mod member;
+pub mod memory;
 mod session;
 mod subscribers;
 mod tally;

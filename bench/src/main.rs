@@ -87,6 +87,8 @@ enum Command {
     Lists(lists::ListsArgs),
     /// The import of a very large group compared with a release, and the cost of serving it
     Members(members::MembersArgs),
+    /// The peak memory of an edge whose rings and send buffers would need several times its budget
+    Memory(crowd::memory::MemoryArgs),
     /// The costs and the isolation of pre-send hooks, word lists, reports and bans
     Moderation(moderation::ModerationArgs),
     /// Goodput and recovery under an open-loop load above the capacity of a small core or link
@@ -147,6 +149,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::List(args) => on_tokio(list::run(args)),
         Command::Lists(args) => lists::run(&args),
         Command::Members(args) => members::run(&args),
+        Command::Memory(args) => crowd::memory::run(&args),
         Command::Moderation(args) => moderation::run(&args),
         Command::Peak(args) => peak::run(&args),
         Command::Push(args) => on_tokio(push::run(args)),

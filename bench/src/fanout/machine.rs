@@ -97,6 +97,11 @@ pub fn rss(pids: &[u32]) -> Result<u64> {
     memory(pids, "VmRSS:")
 }
 
+/// The most resident bytes that each process has had, summed.
+pub fn peak_rss(pids: &[u32]) -> Result<u64> {
+    memory(pids, "VmHWM:")
+}
+
 /// Resident bytes of processes without mapped files, such as the store.
 pub fn anonymous(pids: &[u32]) -> Result<u64> {
     memory(pids, "RssAnon:")
