@@ -28,6 +28,18 @@ pub struct About {
     /// The cluster version, as last seen by this process.
     pub level: Option<u16>,
     pub certificates: Vec<Certificate>,
+    #[doc(hidden)]
+    pub recently_shed: Vec<RecentlyShed>,
+}
+
+/// One series of [`Overloads::recent`](throng_transport::overload::Overloads::recent).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct RecentlyShed {
+    pub queue: String,
+    pub target: Option<String>,
+    pub app: Option<String>,
+    pub count: u32,
 }
 
 /// A certificate in use.
@@ -59,6 +71,15 @@ impl About {
                     .is_some_and(|renewer| renewer == "itself"),
             })
         };
+        let shed = |series: &Series<'_>| {
+            let label = |name: &str| series.labels.get(name).filter(|value| !value.is_empty()).cloned();
+            Some(RecentlyShed {
+                queue: label("queue")?,
+                target: label("target"),
+                app: label("app"),
+                count: series.value.parse().ok()?,
+            })
+        };
         Self {
             heard: true,
             edge: label("edge"),
@@ -71,6 +92,7 @@ impl About {
             certificates: of("_certificate_end_timestamp_seconds")
                 .filter_map(certificate)
                 .collect(),
+            recently_shed: of("_recently_shed_requests").filter_map(shed).collect(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `throng ctl status`: cluster health and suggested fixes.
 
+mod overload;
 mod safety;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
 use throng_protocol::model::Level;
 
+use self::overload::Overload;
 use self::safety::{NodeSafety, Safety};
 use crate::roles::{self, RoleFields};
 
@@ -97,6 +99,8 @@ struct Status {
     serves: Option<bool>,
     verdict: String,
     problems: Vec<String>,
+    /// The queues that shed work, worst first. They are also among the problems, but do not affect the exit code.
+    overloads: Vec<Overload>,
     /// The shards without a leader, including those of which no replica is reachable.
     unavailable_shards: Vec<u32>,
     /// The unavailable shards by plane and pool, once the cluster has a replication factor.
@@ -166,7 +170,11 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         .filter(|_| is_recovered)
         .into_iter()
         .chain(model.warnings());
-    let verdict = seen.verdict();
+    let mut verdict = seen.verdict();
+    let overloads = overload::find(processes(seen));
+    if !overloads.is_empty() && verdict.serves.unwrap_or(verdict.problems.is_empty()) {
+        "the cluster is overloaded, and refuses some requests:".clone_into(&mut verdict.text);
+    }
     let outages = seen.outages();
     let silent = seen.cores.iter().filter(|core| core.status.is_none());
     let shards = seen.cores.iter().flat_map(|core| {
@@ -192,8 +200,10 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         problems: outages
             .iter()
             .map(ToString::to_string)
+            .chain(overload::problems(&overloads))
             .chain(verdict.problems)
             .collect(),
+        overloads,
         unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
         outages: outages.iter().map(Outage::json).collect(),
         warnings: warnings.map(|warning| warning.to_string()).collect(),
@@ -209,6 +219,12 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         edges: seen.edges.iter().map(edge_line).collect(),
         not_members: Vec::new(),
     }
+}
+
+/// The core nodes and edges, by name.
+fn processes(seen: &Seen) -> impl Iterator<Item = (&String, &About)> + Clone {
+    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
+    cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)))
 }
 
 fn node_line(core: &Core, seen: &Seen, model: &Model) -> NodeLine {
@@ -295,8 +311,7 @@ fn text(seen: &Seen, model: &Model, status: &Status, is_recovered: bool, shards:
 
 /// The build of the nodes, or the nodes of each build, if any of them reports one.
 fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
-    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
-    let all = cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)));
+    let all = processes(seen);
     let is_complete = all.clone().all(|(_, about)| about.heard);
     let mut builds: BTreeMap<Option<String>, Vec<&str>> = BTreeMap::new();
     for (name, about) in all.filter(|(_, about)| about.heard) {
