@@ -203,15 +203,32 @@ groups:
         annotations:
           summary: "{{ $value }} edges of {{ $labels.job }} run as {{ $labels.edge }}"
           description: "Give each edge its own id and certificate. The instance label of throng_gateway_info names them."
+      # Names every app with over half the refusals of the worst one, because `topk` would alternate between two that are level.
+      - alert: ThrongOverloaded
+        expr: |-
+          (throng_gateway_recently_shed_requests or throng_core_recently_shed_requests)
+          > ignoring (app) group_left () max without (app) (throng_gateway_recently_shed_requests or throng_core_recently_shed_requests) / 2
+          and ignoring (app) sum without (app) (throng_gateway_recently_shed_requests or throng_core_recently_shed_requests) >= 10
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded: its {{ $labels.queue }} queue{{ with $labels.target }} for {{ . }}{{ end }} refused {{ $value }} requests{{ with $labels.app }} of the app {{ . }}{{ end }} in 10 s"
+          description: "Run throng ctl status: it names the remedy for this queue. Find the source with throng ctl limits top. A restart only adds load."
+      # A failed attempt counts as a slow one. Edges up to 0.2.0 do not export their failures.
       - alert: ThrongAcksSlow
         expr: |-
-          histogram_quantile(0.99, sum by (le) (rate(throng_gateway_ack_seconds_bucket[5m]))) > 1
+          1 - sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[5m]))
+            / sum by (job) (
+              rate(throng_gateway_ack_seconds_count[5m]) + rate(throng_gateway_failed_sends_total[5m])
+              or rate(throng_gateway_ack_seconds_count[5m])
+            ) > 0.01
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "p99 ack latency is {{ $value | humanizeDuration }}"
-          description: "Check fsync latency on the core nodes, and leader placement with throng ctl leaders."
+          summary: "{{ $value | humanizePercentage }} of the attempts to send at {{ $labels.job }} fail or take over 1 s"
+          description: "Run throng ctl status. If it shows no overload or outage, check fsync latency on the core nodes, and leader placement with throng ctl leaders."
       - alert: ThrongChannelLate
         expr: |-
           max by (job, instance) (throng_gateway_busy_channel_delay_seconds{stage="fanout"}) > 1

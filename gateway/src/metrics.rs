@@ -67,6 +67,8 @@ metrics! {
         handed_datagrams: Family<Labels, Counter> = "handed_datagrams",
         /// Ack latency: from when this edge starts processing a message to its ack.
         pub ack: Durations = "ack_seconds",
+        /// Attempts to send a message that got no ack because the cluster was overloaded, unavailable or failing.
+        failed_sends: Counter = "failed_sends",
         /// Delivery latency: from a message's timestamp, set by the core, to this edge's first write to clients.
         pub delivery: Durations = "delivery_seconds",
         /// Failed handshakes.
@@ -184,6 +186,16 @@ impl Metrics {
     /// Counts a request by its kind.
     pub fn requested(&self, kind: &'static str) {
         self.requests.get_or_create(&[("kind", kind)]).inc();
+    }
+
+    /// Counts a refused attempt to send, unless its sender or a policy is the cause.
+    pub fn send_refused(&self, refused: &Refused) {
+        if matches!(
+            refused.code,
+            Code::Overloaded | Code::Unavailable | Code::StoreFailed | Code::Internal
+        ) {
+            self.failed_sends.inc();
+        }
     }
 
     /// Counts a refusal by its code.

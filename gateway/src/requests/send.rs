@@ -27,7 +27,9 @@ impl Requests {
         let came = Instant::now();
         let (mut qualities, unquotable) = match send.qualities.is_some() || send.thread.is_some() {
             // Boxed to keep the future of a plain send small.
-            true => Box::pin(self.resolved(&send)).await?,
+            true => Box::pin(self.resolved(&send))
+                .await
+                .inspect_err(|refused| self.context.metrics.send_refused(refused))?,
             false => (None, None),
         };
         if send.silent || !send.push_text.is_empty() {
@@ -51,7 +53,8 @@ impl Requests {
                 let shard = info.shard;
                 ShardRequest::Append(append).to(shard)
             })
-            .await;
+            .await
+            .inspect_err(|refused| self.context.metrics.send_refused(refused));
         let (info, reply) = match (asked, unquotable) {
             (Err(refused), Some(unquotable)) if refused.code == Code::TargetUnknown => {
                 return Err(unquotable);

@@ -33,6 +33,7 @@ const GAUGES: &[&str] = &[
     "throng_core_push_unserved_shards",
     "throng_core_rate_limit_buckets",
     "throng_core_ready",
+    "throng_core_recently_shed_requests",
     "throng_core_search_index_bytes",
     "throng_core_search_lag_seconds",
     "throng_core_search_pending_entries",
@@ -60,6 +61,7 @@ const GAUGES: &[&str] = &[
     "throng_gateway_page_memory_bytes",
     "throng_gateway_rate_limit_buckets",
     "throng_gateway_ready",
+    "throng_gateway_recently_shed_requests",
     "throng_gateway_ring_bytes",
     "throng_gateway_sessions",
     "throng_gateway_sessions_by_transport",
@@ -297,6 +299,8 @@ pub fn check_all(system: &[Process]) {
     samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));
     // These have series only with zones or during a move; core/tests/cluster/drains.rs checks them.
     samples.extend(["throng_core_zone_may_fail", "throng_core_shard_move_age_seconds"].map(String::from));
+    // These have series only under overload; `GAUGES` requires their declarations.
+    samples.extend(["core", "gateway"].map(|process| format!("throng_{process}_recently_shed_requests")));
     // This counter appears only under a flood of requests; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
