@@ -67,14 +67,14 @@ fn a_newer_format_and_an_invalid_format_file_give_distinct_errors() {
     drop(HeedStore::open(dir.path(), MAP).unwrap());
     let format = dir.path().join("FORMAT");
     assert_eq!(fs::read_to_string(&format).unwrap(), "throng-store 1\n");
-    fs::write(&format, "throng-store 5\n").unwrap();
+    fs::write(&format, "throng-store 6\n").unwrap();
     let refused = HeedStore::open(dir.path(), MAP).unwrap_err();
     assert!(
         matches!(
             refused,
             OpenError::NewerFormat {
-                found: 5,
-                known: 4,
+                found: 6,
+                known: 5,
                 ..
             }
         ),
@@ -118,7 +118,7 @@ async fn the_format_is_raised_before_a_newer_entry_is_written() {
     append(&mut shard.log, vec![normal(1, 2, newer())]).await.unwrap();
     assert_eq!(
         (node.level(), format().as_str()),
-        (Level::NEWEST, "throng-store 4\n")
+        (Level::NEWEST, "throng-store 5\n")
     );
 }
 

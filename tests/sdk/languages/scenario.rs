@@ -168,13 +168,20 @@ fn report_their_transport(cast: &Cast) {
     }
 }
 
-/// With `THRONG_RELEASED`, the path of the binary of `524a827`, the SDKs play against that release.
+/// With `THRONG_RELEASED`, the path of the binary of `524a827` or of the newest release, the SDKs play against that release.
 #[test]
 fn all_sdks_use_every_feature_and_see_each_other() {
     play(Network::Open, env::var_os("THRONG_RELEASED"));
 }
 
 pub fn play(network: Network, released: Option<OsString>) {
+    let lacks_features = released.as_ref().is_some_and(|binary| {
+        let version = std::process::Command::new(binary)
+            .arg("--version")
+            .output()
+            .expect("it runs");
+        version.stdout.starts_with(b"throng 0.1.")
+    });
     let drivers = drivers(network);
     let stage = match network {
         Network::Open => released.as_ref().map_or_else(Stage::set, Stage::of_release),
@@ -191,7 +198,7 @@ pub fn play(network: Network, released: Option<OsString>) {
     report_their_transport(&cast);
     groups::join(&cast);
     let hall = messages::send_with_options(&cast);
-    if released.is_none() {
+    if !lacks_features {
         messages::send_with_push_options(&cast, &hall);
     }
     messages::signal(&cast);
@@ -203,7 +210,7 @@ pub fn play(network: Network, released: Option<OsString>) {
     lists::count_unread(&cast);
     lists::arrange(&cast);
     groups::moderate(&cast);
-    if released.is_some() {
+    if lacks_features {
         people::are_not_supported(&cast);
         direct::are_not_supported(&cast);
         moderation::are_not_supported(&cast);

@@ -11,7 +11,7 @@ use crate::process::{Binary, succeed};
 use crate::progress;
 
 /// Every release, oldest first. CONTRIBUTING.md lists the same.
-pub const RELEASES: [Release; 3] = [
+pub const RELEASES: [Release; 4] = [
     Release {
         commit: "f3a9132",
         level: Level::FIRST,
@@ -23,6 +23,10 @@ pub const RELEASES: [Release; 3] = [
     Release {
         commit: "c1c21dc",
         level: Level::THIRD,
+    },
+    Release {
+        commit: "23fac94",
+        level: Level::FOURTH,
     },
 ];
 
