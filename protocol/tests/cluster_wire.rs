@@ -1,7 +1,7 @@
 //! Golden bytes of the cluster wire: every request, reply and event, for each wire version from 10 on.
 //!
 //! `protocol/golden/wire-N.txt` has the messages that version N introduced or encodes differently from its predecessor. A line of a
-//! released version never changes. `THRONG_WRITE_GOLDEN=1` rewrites the file of the newest version.
+//! released version never changes. `THRONG_WRITE_GOLDEN=1` rewrites the file of the newest version, unless it is sealed.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -97,6 +97,11 @@ fn every_message_matches_its_golden_bytes() {
             .map(|(name, bytes)| (name, hex(&bytes)))
             .collect();
         if version == NEWEST_VERSION && std::env::var_os("THRONG_WRITE_GOLDEN").is_some() {
+            let seals = include_str!("../../tests/released-golden.sha256");
+            assert!(
+                !seals.contains(&format!("protocol/golden/wire-{version}.txt")),
+                "wire {version} is released: see \"After a release\" in docs/internals/versioning.md"
+            );
             fs::write(path(version), changes(&now, &before)).unwrap();
         }
         let golden = fs::read_to_string(path(version)).unwrap();

@@ -233,6 +233,17 @@ fn the_stored_vectors_match_the_generated_ones() {
         let path = folder().join(&name);
         let text = text_of(&vectors);
         if write {
+            let before = fs::read_to_string(&path).unwrap_or_default();
+            for hex in before
+                .split(r#""hex":""#)
+                .skip(1)
+                .filter_map(|rest| rest.split('"').next())
+            {
+                assert!(
+                    text.contains(&format!(r#""hex":"{hex}""#)),
+                    "{name} would lose the frame {hex}. If no release has that vector, delete its line first"
+                );
+            }
             fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
             fs::write(&path, &text).expect("writable");
         }

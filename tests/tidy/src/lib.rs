@@ -7,6 +7,7 @@ pub mod clauses;
 pub mod dependencies;
 pub mod domain_types;
 pub mod frozen;
+pub mod golden;
 pub mod layers;
 pub mod length;
 pub mod licences;

@@ -2,8 +2,8 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, clauses, dependencies, domain_types, frozen, layers, length, licences, links, lock,
-    manifest, manifests, map, metrics, parity, planted, portability, purity, source, spec, third_party,
+    Finding, Tree, clauses, dependencies, domain_types, frozen, golden, layers, length, licences, links,
+    lock, manifest, manifests, map, metrics, parity, planted, portability, purity, source, spec, third_party,
     tiers, tree, version, waits,
 };
 
@@ -42,6 +42,11 @@ fn domain_types_are_separate_from_their_encodings() {
 #[test]
 fn sdk_types_are_frozen_or_can_grow() {
     none(frozen::findings(&files()).unwrap());
+}
+
+#[test]
+fn released_golden_files_are_unchanged() {
+    none(golden::findings(&files()));
 }
 
 #[test]
