@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::client::{Client, in_time};
 use crate::frames::{self, expect_frame};
+use crate::metrics::metric;
 use crate::stand_in::{Edge, channel, group, ts_of, user};
 
 /// The limit on the total body size of a session's queued sends.
@@ -137,6 +138,31 @@ async fn a_refusal_by_the_core_is_forwarded_with_its_code() {
         let answer = client.send(1, 1, "a").await;
         assert!(
             matches!(answer, Message::Error(error) if error.code == code.number() && error.message == "so it is")
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_overload_reaches_the_client_with_its_delay_and_counts_as_a_failed_send() {
+    let edge = Edge::start().await;
+    let mut client = Client::open(&edge, "ann").await;
+    let overloaded = Refusal::Overloaded {
+        text: "busy".to_owned(),
+        retry_after_ms: 4_200,
+    };
+    edge.core
+        .refuse_appends
+        .lock()
+        .extend([overloaded, refusal(Code::RetryTooOld)]);
+    for (code, wait_ms, failed) in [(Code::RetryTooOld, 0, 0.0), (Code::Overloaded, 4_200, 1.0)] {
+        let answer = client.send(1, 1, "a").await;
+        assert!(
+            matches!(&answer, Message::Error(error) if (error.code, error.retry_after_ms) == (code.number(), wait_ms)),
+            "{answer:?}"
+        );
+        assert_eq!(
+            metric(&edge.metrics().await, "throng_gateway_failed_sends_total"),
+            failed
         );
     }
 }
