@@ -31,6 +31,7 @@ mod receipts;
 mod report;
 mod scale;
 mod search;
+mod storm;
 mod throttle;
 mod trace;
 mod unread;
@@ -107,6 +108,8 @@ enum Command {
     Scale(scale::ScaleArgs),
     /// Searches of a long history compared with a naive scan, their latency, and the cost of indexing
     Search(search::SearchArgs),
+    /// The return of SDK clients to an edge that restarts with a small CPU quota
+    Storm(storm::StormArgs),
     /// Memory per idle connection, as the slope between two connection counts
     Idle(crowd::idle::IdleArgs),
     /// Very many concurrent connections, each with one message per minute
@@ -159,6 +162,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Receipts(args) => on_tokio(receipts::run(args)),
         Command::Scale(args) => scale::run(&args),
         Command::Search(args) => on_tokio(search::run(args)),
+        Command::Storm(args) => on_tokio(storm::run(args)),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_one_thread(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
