@@ -39,6 +39,7 @@ pub fn cases(cases: &mut Cases) {
     }
     errors(cases);
     pacing(cases);
+    overload(cases);
     cases.client("FI-5.14-M9/next-send-follows-a-rejection", rejected_send);
     cases
         .client("FI-5.14-S1/retries-in-order", send_under_review)
@@ -281,12 +282,44 @@ fn errors(cases: &mut Cases) {
     });
 }
 
+fn overloaded() -> Frame {
+    Frame::error_for(0, "overloaded").with("retry_after_ms", RETRY_AFTER_MS)
+}
+
+/// Asserts that the next frame of this type follows `reject` by at least [`RETRY_AFTER_MS`].
+fn waits_for(e: &Edge, name: &'static str, reject: impl FnOnce()) -> Check {
+    let rejected = Instant::now();
+    reject();
+    e.expect(THIS, name)?;
+    let waited_ms = rejected.elapsed().as_millis() as u64;
+    e.check(
+        THIS,
+        waited_ms + TIMER_SLACK_MS >= RETRY_AFTER_MS,
+        format_args!("retried after {waited_ms} ms"),
+    )
+}
+
+fn overload(cases: &mut Cases) {
+    cases.client("RQ-4.1-S1/a-subscription-waits-for-the-retry-delay", |e| {
+        let (_, request) = pending(e, "subscribe", table! {}, "Subscribe")?;
+        waits_for(e, "Subscribe", || e.reply(&request, overloaded()))
+    });
+    cases.client("ER-8.1-S3/a-service-notice-does-not-end-the-wait", |e| {
+        let (_, request) = pending(e, "join", table! {}, "Join")?;
+        waits_for(e, "Join", || {
+            e.reply(&request, overloaded());
+            e.send(&frame!(Service { serves: true }));
+        })
+    });
+    cases.client("TR-1.1-S6/waits-after-a-refused-login", |e| {
+        e.next_frame("Authenticate")?;
+        waits_for(e, "Authenticate", || e.send(&overloaded()))
+    });
+}
+
 fn pacing(cases: &mut Cases) {
     let delays = [
-        (
-            "RQ-4.1-S1/waits-for-the-retry-delay",
-            Frame::error_for(0, "overloaded").with("retry_after_ms", RETRY_AFTER_MS),
-        ),
+        ("RQ-4.1-S1/waits-for-the-retry-delay", overloaded()),
         (
             "RL-8.2-S1/waits-for-a-rate-limit",
             rate_limited("channel", "slow_mode"),
@@ -299,15 +332,7 @@ fn pacing(cases: &mut Cases) {
     for (name, error) in delays {
         cases.client(name, move |e| {
             let (_, request) = pending_send(e)?;
-            let rejected = Instant::now();
-            e.reply(&request, error.clone());
-            e.expect(THIS, "Send")?;
-            let waited_ms = rejected.elapsed().as_millis() as u64;
-            e.check(
-                THIS,
-                waited_ms + TIMER_SLACK_MS >= RETRY_AFTER_MS,
-                format_args!("retried after {waited_ms} ms"),
-            )
+            waits_for(e, "Send", || e.reply(&request, error.clone()))
         });
     }
     cases.client("RL-8.2-S1/a-later-send-does-not-overtake", |e| {
