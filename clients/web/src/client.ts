@@ -829,12 +829,17 @@ export class Client {
   /** Sends a request of the protocol and retries it until it is answered. A number as `options` replaces the deadline, in milliseconds. */
   request<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, options?: CallOptions | number): Promise<Responses[Name]> {
     const [withinMs, signal] = typeof options === 'number' ? [options] : [ANSWER_WITHIN_MS, options?.signal];
-    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name, fields), withinMs, signal));
+    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name, fields), withinMs, signal, holdKey(name, fields)));
   }
 
   /** Like {@link request}, but unknown fields are ignored and the response is untyped. */
   ask<Answer>(name: keyof Messages, fields: object, withinMs?: number): Promise<Answer> {
-    return this.connection.retry((session) => this.attempt(session, name as keyof Responses, fields), withinMs ?? ANSWER_WITHIN_MS) as Promise<Answer>;
+    return this.connection.retry(
+      (session) => this.attempt(session, name as keyof Responses, fields),
+      withinMs ?? ANSWER_WITHIN_MS,
+      undefined,
+      holdKey(name, fields),
+    ) as Promise<Answer>;
   }
 
   /**
@@ -855,7 +860,7 @@ export class Client {
       request ??= typeof fields === 'function' ? fields() : fields;
       return this.attempt(session, name, request);
     };
-    return abortable(signal, () => this.queues.run(key, () => this.connection.retry(attempt, until - performance.now(), signal)));
+    return abortable(signal, () => this.queues.run(key, () => this.connection.retry(attempt, until - performance.now(), signal, key)));
   }
 
   /**
@@ -974,3 +979,6 @@ export class Client {
 }
 
 guard(Client.prototype, CLIENT_THROWING, CLIENT_REJECTING);
+
+/** Requests with the same key share the wait after `overloaded`. */
+const holdKey = (name: string, fields?: object): string => name + (fields as { group?: string })?.group;

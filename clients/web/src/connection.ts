@@ -33,8 +33,10 @@ export const ANSWER_WITHIN_MS = 30_000;
 const CLIENT = 'throng-web/0.2.0';
 const PAUSE_MIN_MS = 50;
 const PAUSE_MAX_MS = 2_000;
-/** The backoff after refused tokens grows further: the back end has a problem that it will not solve at once. */
-const REFUSED_PAUSE_MAX_MS = 30_000;
+/** The backoff grows further after refused tokens, which the back end will not fix at once, and in a long outage while no request waits. */
+const LONG_PAUSE_MAX_MS = 30_000;
+/** The duration of an outage divided by this is the ceiling of the reconnect backoff. */
+const OUTAGE_PER_PAUSE = 8;
 /** The longest wait between two attempts under a rate limit, so that a lifted limit is noticed. */
 const LIMITED_PAUSE_MAX_MS = 10_000;
 const LOOK_MS = 5_000;
@@ -61,6 +63,12 @@ export class Connection {
   private readonly waiters = new Set<() => void>();
   /** Retries that wait for their backoff. */
   private readonly sleepers = new Set<() => void>();
+  /** The reconnect loop, during the part of its backoff that a request ends. */
+  private readonly idlers = new Set<() => void>();
+  /** The waits after `overloaded` that have outlasted their calls, by key. They apply to the next such calls, because views and the outbox repeat them. */
+  private readonly heldUntil = new Map<string | undefined, number>();
+  /** The start of the outage, or the last network change. */
+  private offlineSince = performance.now();
   private readonly cleanups = new Set<() => void>();
 
   constructor(
@@ -109,7 +117,7 @@ export class Connection {
    * After `signal` aborts no attempt is started, but one in flight is awaited, so that writes stay in order.
    * `rate_limited` promises that the call had no effect, so after an attempt with an unknown outcome it becomes `no_answer`.
    */
-  retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal): Promise<T> {
+  retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal, key?: string): Promise<T> {
     const until = performance.now() + withinMs;
     let isUncertain = false;
     const tracked = (session: Session): Promise<T> =>
@@ -117,7 +125,7 @@ export class Connection {
         isUncertain ||= !why.rateLimit;
         throw why;
       });
-    return this.paced(() => this.retryUnlessLimited(tracked, until, signal), until, signal).catch((why?: ThrongError) => {
+    return this.paced(() => this.retryUnlessLimited(tracked, until, signal, key), until, signal).catch((why?: ThrongError) => {
       throw isUncertain && why?.rateLimit ? new ThrongError('no_answer', `an earlier attempt may have taken effect: ${why.message}`, true) : why;
     });
   }
@@ -145,8 +153,19 @@ export class Connection {
   }
 
   /** Like {@link retry}, but leaves rate limits to the caller. */
-  async retryUnlessLimited<T>(attempt: (session: Session) => Promise<T>, until: number, signal?: AbortSignal): Promise<T> {
+  async retryUnlessLimited<T>(attempt: (session: Session) => Promise<T>, until: number, signal?: AbortSignal, key?: string): Promise<T> {
+    let notBefore = this.heldUntil.get(key) ?? 0;
+    if (notBefore < performance.now()) this.heldUntil.delete(key);
+    let reason = 'it is overloaded';
+    const late = (): ThrongError => new ThrongError('no_answer', `the cluster does not answer: ${reason}`, true);
     for (let tries = 0; ; tries += 1) {
+      if (notBefore > performance.now()) {
+        await this.hold(Math.min(notBefore, until) - performance.now(), signal);
+        if (notBefore > until && !this.isClosed) {
+          if (key) this.heldUntil.set(key, notBefore);
+          throw late();
+        }
+      }
       const session = await this.connected(until, signal);
       signal?.throwIfAborted();
       try {
@@ -154,10 +173,17 @@ export class Connection {
       } catch (error) {
         const why = error as ThrongError;
         if (!why.isTemporary || why.rateLimit || this.isClosed) throw why;
-        if (performance.now() > until) throw new ThrongError('no_answer', `the cluster does not answer: ${why.message}`, true);
-        if (why.code !== 'closed') await this.wait(this.sleepers, why.retryAfterMs || pause(tries + 1, PAUSE_MAX_MS), signal);
+        reason = why.message;
+        if (why.code === 'overloaded' && why.retryAfterMs) notBefore = performance.now() + retryPause(why, tries);
+        else if (performance.now() > until) throw late();
+        else if (why.code !== 'closed') await this.wait(this.sleepers, why.retryAfterMs || retryPause(why, tries), signal);
       }
     }
+  }
+
+  /** A wait that only closing the connection ends early. */
+  private async hold(ms: number, signal?: AbortSignal): Promise<void> {
+    if (!this.isClosed) await this.wait(this.cleanups, ms, signal);
   }
 
   /** Waits for a session until a deadline. */
@@ -166,6 +192,7 @@ export class Connection {
       if (this.state.is === 'closed') throw new ThrongError('closed', this.state.why);
       const left = until - performance.now();
       if (left <= 0) throw new ThrongError('no_answer', `there is no connection to the cluster${this.state.why ? `: ${this.state.why}` : ''}`, true);
+      for (const wake of this.idlers) wake();
       await this.wait(this.waiters, left, signal);
     }
     return this.session;
@@ -189,7 +216,7 @@ export class Connection {
 
   /** Ends the wait of all retries. */
   nudge(): void {
-    for (const wake of this.sleepers) wake();
+    for (const wake of [...this.sleepers, ...this.idlers]) wake();
   }
 
   private replaceLimit(old: RateLimit | undefined, limit?: RateLimit): RateLimit | undefined {
@@ -210,21 +237,27 @@ export class Connection {
   private async run(): Promise<void> {
     for (let tries = 0; !this.isClosed; tries += 1) {
       let least = 0;
+      let asked = 0;
       let most = PAUSE_MAX_MS;
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);
-        await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
+        asked = await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
         tries = -1;
       } catch (error) {
         const why = error as ThrongError;
         const isRefused = /^token_/.test(why.code);
         if (why instanceof ThrongError && !why.isTemporary && !isRefused) return this.close(why);
         if (why.rateLimit) least = limitedPause(why);
-        if (isRefused) most = REFUSED_PAUSE_MAX_MS;
+        else asked = why.retryAfterMs ?? 0;
+        if (isRefused) most = LONG_PAUSE_MAX_MS;
         if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why instanceof ThrongError ? why.code : 'no_connection' }, why.rateLimit);
       }
-      if (!this.isClosed) await this.wait(this.sleepers, Math.max(least, pause(tries + 1, most)));
+      if (asked) await this.hold(asked);
+      const jitter = Math.random();
+      if (!this.isClosed) await this.wait(this.sleepers, Math.max(least, jitter * ceiling(tries + 1, most) - asked));
+      const longer = Math.min((performance.now() - this.offlineSince) / OUTAGE_PER_PAUSE, LONG_PAUSE_MAX_MS) - most;
+      if (longer > 0 && !least && !this.isClosed && this.waiters.size === 0) await this.wait(this.idlers, jitter * longer);
     }
   }
 
@@ -236,8 +269,8 @@ export class Connection {
     return token;
   }
 
-  /** Serves one session until it ends. */
-  private async serve(token: string, addresses: Addresses): Promise<void> {
+  /** Serves one session until it ends, and returns the wait that the edge has asked for. */
+  private async serve(token: string, addresses: Addresses): Promise<number> {
     const { hooks } = this;
     let over: (why: ThrongError) => void = () => {};
     const ended = new Promise<ThrongError>((resolve) => {
@@ -261,7 +294,10 @@ export class Connection {
       session.close(new ThrongError('closed', error.message));
       throw error;
     });
-    if (this.isClosed) return session.close(new ThrongError('closed', 'the client was closed'));
+    if (this.isClosed) {
+      session.close(new ThrongError('closed', 'the client was closed'));
+      return 0;
+    }
     if (this.mustIsolate) session.isolate();
     this.session = session;
     this.ahead = session.now - Date.now();
@@ -271,6 +307,7 @@ export class Connection {
     receive = (message) => this.receive(message);
     for (const message of early) receive(message);
     const why = await ended;
+    this.offlineSince = performance.now();
     this.session = undefined;
     this.mustIsolate = session.sentMalformed;
     hooks.lost();
@@ -280,6 +317,7 @@ export class Connection {
     if (why.code === 'token_invalid') this.close(why);
     if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why.code });
     if (!why.isTemporary && why.code !== 'token_expired') throw why;
+    return why.retryAfterMs ?? 0;
   }
 
   private receive(message: Message): void {
@@ -318,6 +356,7 @@ export class Connection {
   /** Probes the connection at once when the page returns, the network changes or the machine wakes. */
   private watch(): void {
     const doubt = (): void => {
+      this.offlineSince = performance.now();
       this.nudge();
       this.session?.doubt();
     };
@@ -349,8 +388,8 @@ export class Connection {
 
 const limitedPause = (why: ThrongError): number => Math.min(why.retryAfterMs || PAUSE_MAX_MS, LIMITED_PAUSE_MAX_MS);
 
-/** Exponential backoff with equal jitter. */
-function pause(tries: number, most: number): number {
-  const all = Math.min(most, PAUSE_MIN_MS * 2 ** tries);
-  return all / 2 + (Math.random() * all) / 2;
-}
+const ceiling = (tries: number, most: number): number => Math.min(most, PAUSE_MIN_MS * 2 ** tries);
+
+/** The wait before a retry that follows `tries` earlier ones: exponential backoff with full jitter, and at least the wait that the edge has asked for. */
+export const retryPause = (why: ThrongError | undefined, tries: number): number =>
+  Math.max(why?.retryAfterMs ?? 0, Math.random() * ceiling(tries + 1, PAUSE_MAX_MS));

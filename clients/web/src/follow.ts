@@ -1,5 +1,5 @@
 // A subscription that survives reconnects and delivers each entry once and in order.
-import type { Connection } from './connection.ts';
+import { type Connection, retryPause } from './connection.ts';
 import { codeName, codeNumber, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import type { Position } from './model.ts';
@@ -26,7 +26,6 @@ export interface Follower {
 }
 
 const GAP_LOOK_MS = 500;
-const AGAIN_MS = 300;
 const ACK_AFTER = 48;
 const ACK_WITHIN_MS = 2_500;
 
@@ -49,6 +48,8 @@ export class Follow {
   private epoch: number;
   private begunBy = 0n;
   private session: Session | undefined;
+  /** The retries since the last delivery or page. */
+  private retries = 0;
   private isLooking = false;
   private untold = 0;
   private isAcking = false;
@@ -105,7 +106,7 @@ export class Follow {
       const why = error as ThrongError;
       // On the next connection it is asked for again.
       if (why.code === 'closed') return;
-      if (why.isTemporary) this.again(session);
+      if (why.isTemporary) this.again(session, why);
       else this.end(new ThrongError(why.code, `${this.group}/${this.channel}: ${why.message}`));
     }
   }
@@ -130,8 +131,8 @@ export class Follow {
     this.dispatch();
   }
 
-  private again(session: Session): void {
-    this.host.after(AGAIN_MS, () => {
+  private again(session: Session, why?: ThrongError): void {
+    this.host.after(retryPause(why, this.retries++), () => {
       if (session === this.session) void this.retry(session);
     });
   }
@@ -149,6 +150,7 @@ export class Follow {
   }
 
   deliver(said: Deliver | Skipped): void {
+    this.retries = 0;
     this.progressAt = performance.now();
     this.receiver.deliver(said, performance.now());
     this.dispatch();
@@ -201,10 +203,12 @@ export class Follow {
     if (at) {
       const take = (page?: Page): void => {
         if (session !== this.session) return;
+        if (page) this.retries = 0;
         this.receiver.page(page, performance.now());
         this.dispatch();
       };
-      this.askPaced(session, 'Sync', { group, channel, ...at }).then(take, () => take());
+      const failed = (why: ThrongError): unknown => (why.isTemporary ? this.host.after(retryPause(why, this.retries++), take) : take());
+      this.askPaced(session, 'Sync', { group, channel, ...at }).then(take, failed);
     } else if (this.receiver.hasGap && !this.isLooking) {
       this.isLooking = true;
       this.host.after(GAP_LOOK_MS, () => {

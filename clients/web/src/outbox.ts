@@ -272,6 +272,8 @@ export class Outbox {
       const ack = await this.client.connection.retryUnlessLimited(
         (session) => this.client.attempt(session, 'Send', fields),
         performance.now() + ANSWER_WITHIN_MS,
+        undefined,
+        keyOf(message),
       );
       await this.store.remove(message.key);
       fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) }, repeat: ack.repeat };

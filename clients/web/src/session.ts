@@ -285,6 +285,7 @@ export class Session {
     if (name === 'Pong' || name === 'HelloOk' || (name === 'Signalled' && !this.welcome)) return;
     if (name === 'Error' && fields.request === 0n) {
       this.said = fields;
+      if (!this.welcome) this.close(refusal(fields));
       return;
     }
     const request = 'request' in fields && name !== 'Ended' ? fields.request : 0n;

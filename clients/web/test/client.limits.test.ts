@@ -1,4 +1,4 @@
-// Pacing after `rate_limited`, against scripted edges and in virtual time.
+// Pacing after `rate_limited` and `overloaded`, against scripted edges and in virtual time.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Client, type ThrongError, text } from '../src/index.ts';
@@ -141,4 +141,50 @@ test('a client waits for the connection cap', async (t) => {
   assert.deepEqual([client.state, waits(client)], [{ is: 'connecting', why: 'limited', code: 'rate_limited' }, [['connection', 60_000]]]);
   await pass(5_000, 5);
   assert.deepEqual([attempts, client.state.is, waits(client)], [[0, 10_000], 'open', []]);
+});
+
+const OVERLOADED = { code: 503, class: 'Retryable', message: 'busy', retry_after_ms: 20_000 } as const;
+
+for (const refused of ['Authenticate', 'Subscribe', 'Send', 'Join'] as const) {
+  test(`${refused} waits for the whole delay of an overloaded edge, across notices and deadlines`, async (t) => {
+    const times: number[] = [];
+    edge(({ name, fields }, say) => {
+      if (name === 'Ping') say('Pong', fields);
+      if (name !== refused) return;
+      times.push(Date.now());
+      say('Error', { request: 'request' in fields ? fields.request : 0n, ...OVERLOADED });
+      if (name !== 'Authenticate') say('Service', { serves: true });
+      return name === 'Authenticate';
+    });
+    const { client, pass } = start(t);
+    const join = (): Promise<unknown> => client.request('Join', { group: 'town' });
+    const calls = {
+      Authenticate: () => client.opened(),
+      Subscribe: async () => client.chat('town', 'hall'),
+      Send: () => client.send('town', 'hall', 'hello'),
+      Join: () => join().catch(join),
+    };
+    calls[refused]().catch(() => {});
+    await pass(45_000, 90);
+    assert.deepEqual(
+      times.map((ms) => Math.floor(ms / 2_000) * 2),
+      [0, 20, 40],
+    );
+  });
+}
+
+test('an idle client backs off further in a long outage, until a request waits', async (t) => {
+  t.mock.method(Math, 'random', () => 0.25);
+  let logins = 0;
+  edge(() => ++logins > 0);
+  const { client, pass } = start(t);
+  const loginsIn = async (ms: number): Promise<number> => {
+    logins = 0;
+    await pass(ms, ms / 500);
+    return logins;
+  };
+  await pass(300_000, 30);
+  assert.equal(await loginsIn(30_000), 4);
+  client.request('Join', { group: 'town' }).catch(() => {});
+  assert.ok((await loginsIn(5_000)) >= 10);
 });

@@ -62,7 +62,8 @@ export class Activity {
     );
     // A permanent refusal would only be repeated.
     if (!failure?.isTemporary) this.activeOn = active ? session : undefined;
-    else if (failure.code !== 'closed') await new Promise<void>((resolve) => this.client.host.after(failure.retryAfterMs || RETRY_AFTER_MS, resolve));
+    else if (failure.code !== 'closed')
+      await new Promise<void>((resolve) => this.client.host.after(failure.retryAfterMs || RETRY_AFTER_MS * Math.random(), resolve));
     this.isReporting = false;
     // After `closed`, the next session's `state` event continues.
     if (failure?.code !== 'closed' || session !== this.client.connection.session) void this.report();
