@@ -30,7 +30,7 @@ use crate::fanout::load::throng::{Factory, SOCKET_CLIENTS, SOCKETS};
 use crate::fanout::load::tls::Tls;
 use crate::fanout::load::wire::Place;
 
-/// The SDK's backoff doubles from the first of these to the second. The upper half of each delay is jitter.
+/// The backoff of 0.2.0's SDK doubles from the first of these to the second. The upper half of each delay is jitter.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
