@@ -15,7 +15,7 @@ use distance::RttTimeout;
 /// and the client retries; waiting longer would only hide the outage.
 pub(crate) const REQUEST_BUDGET: Duration = Duration::from_millis(1_500);
 
-/// The timeout of one attempt at one node. A killed node never answers, and a live leader deduplicates the retry. A lost packet is
+/// The timeout of one attempt at one node, after which the call looks for another leader: a killed node never answers. A lost packet is
 /// retransmitted within two round trips and takes a third; the fourth covers jitter and processing. The rest of
 /// [`REQUEST_BUDGET`] suffices to try another node.
 pub(crate) const ATTEMPT: RttTimeout = RttTimeout {
@@ -24,11 +24,11 @@ pub(crate) const ATTEMPT: RttTimeout = RttTimeout {
     most: Duration::from_millis(1_200),
 };
 
-/// The queue for the lane to one core node. Capacity and reserve leave a sixteenth of the lane's calls to the edge's own requests.
+/// The queue of one window to a core node. The capacity is the largest window, which leaves an eighth of the lane's calls to the others.
 /// Waiting requests hold only memory that their sessions already account for.
 pub(crate) const LANE_QUEUE: Bounds = Bounds {
     capacity: RPC_IN_FLIGHT_MAX / 8 * 7,
-    reserve: RPC_IN_FLIGHT_MAX / 16,
+    reserve: 64,
     backlog: 65_536,
 };
 

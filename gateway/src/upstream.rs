@@ -5,6 +5,7 @@
 //! retried on another node. Retries stop at the request's [`Deadline`], normally after [`REQUEST_BUDGET`].
 
 mod addresses;
+mod attempt;
 mod clock_offset;
 mod grant_lifetime;
 mod identity;
@@ -21,34 +22,33 @@ mod unresponsive;
 pub(crate) use leaders::tests::upstream as test_upstream;
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU16, AtomicU32, AtomicUsize, Ordering};
 
 use rand::Rng;
 use throng_protocol::cluster::{
-    self, Anchor, ChannelInfo, ChannelRequest, Direction, Grant, Page, PeerId, REQUEST_LANE, Refusal, Reply,
-    Request, Stretch,
+    self, Anchor, ChannelInfo, ChannelRequest, Direction, Grant, Page, PeerId, Refusal, Reply, Request,
+    Stretch,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Seq, ShardId};
 use throng_protocol::limits::GRANT_LIFETIME_DEFAULT_S;
 use throng_protocol::placement::{ClusterMap, PlacementKey};
-use throng_transport::{ClusterConnection, ClusterPool, PoolError};
+use throng_transport::{ClusterConnection, ClusterPool};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep, timeout_at};
 
 use crate::config::CoreAddress;
-use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LANE_WAIT_MAX, LATE, REQUEST_BUDGET};
+use crate::limits::{ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, REQUEST_BUDGET};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
-use crate::upstream::addresses::{Addresses, Source};
+use crate::upstream::addresses::Addresses;
+use crate::upstream::attempt::{AttemptError, Unanswered};
 use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::outages::Outages;
 use crate::upstream::probes::Probes;
-use crate::upstream::queues::{LaneQueues, cost_of};
+use crate::upstream::queues::LaneQueues;
 use crate::upstream::readiness::Readiness;
 
 pub(crate) use crate::upstream::identity::Choice;
@@ -58,6 +58,8 @@ pub(crate) use crate::upstream::identity::Choice;
 pub(crate) struct Deadline {
     at: Instant,
     work: Duration,
+    /// Whether all calls under it have the priority of moderation.
+    is_moderation: bool,
 }
 
 impl Deadline {
@@ -66,6 +68,7 @@ impl Deadline {
         Self {
             at: Instant::now() + REQUEST_BUDGET,
             work: Duration::ZERO,
+            is_moderation: false,
         }
     }
 
@@ -74,6 +77,23 @@ impl Deadline {
         Self {
             at: Instant::now() + FENCE_BUDGET,
             work: FENCE_WORK,
+            is_moderation: false,
+        }
+    }
+
+    /// For the lookups that precede a sanction, which must not wait behind the flood that it is meant to stop.
+    pub fn for_moderation(self) -> Self {
+        Self {
+            is_moderation: true,
+            ..self
+        }
+    }
+
+    /// A new ordinary deadline of the same priority, for a lookup that other requests may join.
+    pub fn restart(self) -> Self {
+        Self {
+            is_moderation: self.is_moderation,
+            ..Self::start()
         }
     }
 
@@ -163,30 +183,6 @@ impl PageQuery {
             direction: Direction::Before,
             limit: 1,
             grant: None,
-        }
-    }
-}
-
-/// Why an attempt at one node returned no reply.
-enum AttemptError {
-    /// The node refused the request, or the queue for its lane shed it.
-    Refused(Refusal),
-    /// The request was not sent, because the node runs an older release.
-    Older,
-    /// There was no answer.
-    Silent {
-        /// The cause, as far as it is known.
-        text: String,
-        /// Whether the node may have received the request.
-        sent: bool,
-    },
-}
-
-impl AttemptError {
-    fn silent(text: impl Into<String>, sent: bool) -> Self {
-        Self::Silent {
-            text: text.into(),
-            sent,
         }
     }
 }
@@ -316,21 +312,19 @@ impl Upstream {
         let mut last = Cow::from("no core node was reached");
         let (mut tries, mut stopped, mut older) = (0, 0, 0);
         // Whether an earlier attempt may have been executed.
-        let mut open = false;
+        let (mut open, mut unanswered) = (false, Unanswered::new());
         while !by.passed() {
             let node = named.take().unwrap_or_else(|| self.next(shard, &nodes, tries));
             tries += 1;
-            let refusal = match self.attempt(shard, node, request, by).await {
+            let refusal = match self.attempt(shard, node, request, by, &mut unanswered).await {
                 Ok(reply) => {
                     self.learn(shard, node);
                     return Ok(reply);
                 }
                 Err(AttemptError::Refused(refusal)) => refusal,
+                Err(AttemptError::Older) if older + 1 >= nodes.len() => return Err(Refused::older()),
                 Err(AttemptError::Older) => {
                     older += 1;
-                    if older >= nodes.len() {
-                        return Err(Refused::older());
-                    }
                     continue;
                 }
                 Err(AttemptError::Silent { text, sent }) => {
@@ -416,129 +410,6 @@ impl Upstream {
     async fn refresh_map_and_pause(&self, by: Deadline) {
         self.map_stale.notify_one();
         by.wait(jittered(ELECTION_WAIT)).await;
-    }
-
-    /// Waits for the request's turn on the node's lane, calls the node, and notes a missing reply. The attempt's timeout starts after
-    /// the wait, which is no evidence about the node.
-    async fn attempt(
-        &self,
-        shard: Option<ShardId>,
-        node: NodeId,
-        request: &Request,
-        by: Deadline,
-    ) -> Result<Reply, AttemptError> {
-        let queue = self.queues.of(node);
-        let wait_max = by.remaining().min(LANE_WAIT_MAX);
-        let turn = queue.enter(cost_of(request), wait_max, || request.spec().flow());
-        let _turn = turn
-            .await
-            .map_err(|reason| AttemptError::Refused(self.lane_refusal(shard, node, reason)))?;
-        let (asked, round_trip) = (Instant::now(), self.round_trip(node));
-        let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
-        let result = self.ask_within(node, request, until, LATE.of(round_trip)).await;
-        // A timeout that a short deadline caused is no evidence about the node.
-        let cut_short = by.passed() && asked.elapsed() < LATE.of(round_trip) * 2;
-        if matches!(result, Err(AttemptError::Silent { .. })) && !cut_short {
-            self.missed(shard, node, asked);
-        }
-        result
-    }
-
-    /// Calls one node once, bypassing the lane's queue.
-    async fn ask(&self, node: NodeId, request: &Request, until: Instant) -> Result<Reply, AttemptError> {
-        let late = LATE.of(self.round_trip(node));
-        self.ask_within(node, request, until, late).await
-    }
-
-    /// Calls one node once. Starts a trial of its other address if connecting fails, and probes the node if its reply takes longer
-    /// than `late`.
-    async fn ask_within(
-        &self,
-        node: NodeId,
-        request: &Request,
-        until: Instant,
-        late: Duration,
-    ) -> Result<Reply, AttemptError> {
-        let (sent, tried) = (AtomicBool::new(false), OnceLock::new());
-        let mut asked = pin!(async {
-            let addr = self.address(node).await;
-            let (addr, source) = addr.map_err(|text| AttemptError::silent(text, false))?;
-            let _ = tried.set((addr, source));
-            let client = self.pool.rpc(PeerId::Core(node), addr, REQUEST_LANE).await;
-            let client = client.map_err(|error| {
-                if matches!(error, PoolError::Connect(_)) {
-                    self.try_other_address(node, Some(addr), source);
-                }
-                AttemptError::silent(error.to_string(), false)
-            })?;
-            self.check_bound()
-                .map_err(|text| AttemptError::silent(text, false))?;
-            let version = client.version();
-            let payload = request.encode(version).map_err(|_| AttemptError::Older)?;
-            sent.store(true, Ordering::Relaxed);
-            let answer = client.call_until_dropped(payload).await;
-            let answer =
-                answer.map_err(|error| AttemptError::silent(format!("core node {node}: {error}"), true))?;
-            self.record_reply(node);
-            match cluster::decode_answer(&answer, version) {
-                Ok(Ok(reply)) => Ok(reply),
-                Ok(Err(refusal)) => Err(AttemptError::Refused(refusal)),
-                Err(error) => Err(AttemptError::silent(format!("core node {node}: {error}"), true)),
-            }
-        });
-        // Arm one timer at a time: most replies arrive before the first fires.
-        let late = Instant::now() + late;
-        let mut answered = timeout_at(late.min(until), &mut asked).await;
-        if answered.is_err() && late < until {
-            self.note_late(node);
-            answered = timeout_at(until, asked).await;
-        }
-        answered.unwrap_or_else(|_| {
-            let sent = sent.load(Ordering::Relaxed);
-            if let Some((addr, source)) = tried.get().filter(|_| !sent) {
-                self.try_other_address(node, Some(*addr), *source);
-            }
-            let text = format!("core node {node} did not answer in time");
-            Err(AttemptError::silent(text, sent))
-        })
-    }
-
-    /// If a node is unreachable at `addr`, tries its address from the other source (configuration or map). This may outlast an attempt,
-    /// so it runs in the background, and calls use the old address meanwhile.
-    fn try_other_address(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
-        let trial = self
-            .places
-            .begin_trial(node, source, self.current_map().as_deref());
-        let Some((address, other)) = trial else { return };
-        let (pool, places) = (self.pool.clone(), self.places.clone());
-        tokio::spawn(async move {
-            let peer = PeerId::Core(node);
-            let there = match addr {
-                Some(addr) => pool.connection(peer, addr).await.is_ok(),
-                None => false,
-            };
-            if !there
-                && let Ok(addr) = pool.look_up(&address).await
-                && pool.connection(peer, addr).await.is_ok()
-            {
-                places.reached(node, other);
-            }
-            places.end_trial(node);
-        });
-    }
-
-    async fn address(&self, node: NodeId) -> Result<(SocketAddr, Source), String> {
-        let Some((address, source)) = self.places.of(node, self.current_map().as_deref()) else {
-            // A redirect has named a node that is newer than the map.
-            self.map_stale.notify_one();
-            return Err(format!("the address of core node {node} is not known"));
-        };
-        let resolved = self.pool.look_up(&address).await;
-        let resolved = resolved.map_err(|error| format!("{address} cannot be resolved: {error}"));
-        if resolved.is_err() {
-            self.try_other_address(node, None, source);
-        }
-        Ok((resolved?, source))
     }
 }
 

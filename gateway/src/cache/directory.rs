@@ -137,7 +137,7 @@ impl Directory {
                 user: user.clone(),
             });
             let placed = PlacementKey::Directory(&app, &user);
-            match upstream.call_key(placed, &request, Deadline::start()).await? {
+            match upstream.call_key(placed, &request, by.restart()).await? {
                 Reply::User(number) => Ok(number),
                 other => Err(Refused::unexpected(&other)),
             }

@@ -137,7 +137,7 @@ impl Requests {
         user: &UserId,
         by: Deadline,
     ) -> Result<UserNumber, Refused> {
-        let directory = &self.context.directory;
+        let (directory, by) = (&self.context.directory, by.for_moderation());
         // Only members may resolve names.
         directory.grant(&self.member.who, group, by).await?;
         let known = directory.known_user(&self.member.who.app, user, by).await?;

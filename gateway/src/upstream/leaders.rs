@@ -143,6 +143,12 @@ impl Upstream {
         self.leaders.silences.lock().is_silent(node)
     }
 
+    /// Whether a node has answered any request within this time.
+    pub(super) fn has_replied(&self, node: NodeId, within: Duration) -> bool {
+        let last = self.leaders.silences.lock().last_reply(node);
+        last.is_some_and(|last| last.elapsed() < within)
+    }
+
     /// Records that a node is responsive.
     pub(super) fn record_reply(&self, node: NodeId) {
         if self.leaders.silences.lock().record_reply(node, Instant::now()) {

@@ -1,48 +1,124 @@
-//! Fair queuing for the request lane to each core node.
+//! Flow control towards the core nodes: an adaptive window with a fair queue for each node and kind of work.
 //!
-//! A lane is a FIFO stream. Requests therefore wait here, where apps take turns, and the lane carries no more of them than the
-//! node reads at once.
+//! A lane is a FIFO stream, from which nothing can be withdrawn. Requests therefore wait here, where apps take turns and a refusal costs
+//! the core nothing, and the lane carries only as many as the node answers in time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use throng_protocol::cluster::files::FilesRequest;
+use throng_protocol::cluster::spec::Spec;
 use throng_protocol::cluster::{Refusal, Request};
-use throng_protocol::fair::Shed;
-use throng_protocol::ids::{NodeId, ShardId};
-use throng_transport::FairGate;
+use throng_protocol::fair::{Flow, Priority, Shed};
+use throng_protocol::ids::{AppId, NodeId, ShardId};
+use throng_protocol::placement::Plane;
+use throng_transport::overload::Queue;
+use throng_transport::{AdaptiveGate, Ticket};
 
-use super::Upstream;
-use crate::limits::{LANE_QUEUE, LANE_UNIT_BYTES};
-use crate::refused::Refused;
+use super::{AttemptError, Deadline, Upstream};
+use crate::limits::{LANE_QUEUE, LANE_UNIT_BYTES, LANE_WAIT_MAX};
 
-/// One gate per core node.
-#[derive(Debug, Default)]
-pub(super) struct LaneQueues(Mutex<BTreeMap<NodeId, Arc<FairGate>>>);
+/// The name under which the batches and cache fills for several apps take their turns.
+const SHARED_WORK: &str = "*";
 
-impl LaneQueues {
-    pub fn of(&self, node: NodeId) -> Arc<FairGate> {
-        let new = || Arc::new(FairGate::new(LANE_QUEUE));
-        Arc::clone(self.0.lock().entry(node).or_insert_with(new))
-    }
+/// The resource that a request waits for. Each has its own window, so a slow one delays no other (bulkheads).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Resource {
+    Shards(Plane),
+    FileStore,
+    SearchEngine,
 }
+
+#[derive(Debug, Default)]
+pub(super) struct LaneQueues(Mutex<BTreeMap<(NodeId, Resource), Arc<AdaptiveGate>>>);
 
 impl Upstream {
-    /// The outcome of a request that a node's lane has shed. The lane of a dead node or a former leader is no evidence of overload, so
-    /// the call then continues elsewhere.
-    pub(super) fn lane_refusal(&self, shard: Option<ShardId>, node: NodeId, reason: Shed) -> Refusal {
+    /// Waits for the turn of a client's work. The edge's own requests need none.
+    pub(super) async fn admit(
+        &self,
+        shard: Option<ShardId>,
+        node: NodeId,
+        request: &Request,
+        by: Deadline,
+    ) -> Result<Option<Ticket>, AttemptError> {
+        let Some(cost) = cost_of(&request.spec()) else {
+            return Ok(None);
+        };
+        let (gate, flow) = (self.gate(shard, node, request), || flow_of(request, by));
+        // Most of the time is left for the node: work that it completes too late is wasted.
+        let reason = match gate
+            .enter(cost, LANE_WAIT_MAX.min(by.remaining() / 3), flow)
+            .await
+        {
+            Ok(ticket) => return Ok(Some(ticket)),
+            Err(reason) => reason,
+        };
+        // The full window of a dead node or a former leader is no evidence of overload, so the call continues.
         let leader = shard.and_then(|shard| self.leader(shard));
         if self.is_silent(node) || leader.is_some_and(|leader| leader != node) {
-            return Refusal::NotLeader { leader };
+            return Err(AttemptError::Refused(Refusal::NotLeader { leader }));
         }
-        let Refused { code, text, .. } = self.metrics.shed("lane", reason);
-        Refusal::Code { code, text }
+        if reason == Shed::Timeout && !self.has_replied(node, LANE_WAIT_MAX) {
+            return Err(AttemptError::silent(
+                format!("core node {node} does not answer"),
+                false,
+            ));
+        }
+        let flow = flow();
+        let app = Some(flow.owner()).filter(|app| app.as_str() != SHARED_WORK);
+        let text = self.metrics.overloaded(Queue::Lane(node), app, reason).text;
+        Err(overloaded(text, gate.retry_after(&flow, cost)))
+    }
+
+    /// Adds a retry delay to a node's own `overloaded`.
+    pub(super) fn defer(
+        &self,
+        shard: Option<ShardId>,
+        node: NodeId,
+        request: &Request,
+        text: String,
+    ) -> AttemptError {
+        let (flow, cost) = (flow_of(request, Deadline::start()), cost_of(&request.spec()));
+        overloaded(
+            text,
+            self.gate(shard, node, request)
+                .retry_after(&flow, cost.unwrap_or(1)),
+        )
+    }
+
+    fn gate(&self, shard: Option<ShardId>, node: NodeId, request: &Request) -> Arc<AdaptiveGate> {
+        let plane = || Some(self.map.borrow().as_ref()?.shard(shard?)?.plane);
+        let resource = match request {
+            Request::Files(files) if matches!(**files, FilesRequest::Upload { .. }) => Resource::FileStore,
+            Request::Search(_) => Resource::SearchEngine,
+            // Only message shards can be newer than the map.
+            _ => Resource::Shards(plane().unwrap_or(Plane::Message)),
+        };
+        let new = || AdaptiveGate::at_distance(LANE_QUEUE, self.round_trip(node).unwrap_or_default());
+        Arc::clone(self.queues.0.lock().entry((node, resource)).or_insert_with(new))
     }
 }
 
-/// The cost of a request, by the bytes that it or its expected reply put on the lane.
-pub(super) fn cost_of(request: &Request) -> usize {
-    1 + request.spec().bytes / LANE_UNIT_BYTES
+fn overloaded(text: String, delay: Duration) -> AttemptError {
+    let retry_after_ms = u32::try_from(delay.as_millis()).unwrap_or(u32::MAX);
+    AttemptError::Refused(Refusal::Overloaded { text, retry_after_ms })
+}
+
+/// The cost of a client's work, by the bytes that it or its expected reply put on the lane.
+fn cost_of(spec: &Spec<'_>) -> Option<usize> {
+    spec.is_client_work().then_some(1 + spec.bytes / LANE_UNIT_BYTES)
+}
+
+fn flow_of(request: &Request, by: Deadline) -> Flow {
+    let shared = || Flow::app(&AppId::new(SHARED_WORK).expect("invariant: it is a valid name"));
+    let flow = request.spec().flow().unwrap_or_else(shared);
+    if by.is_moderation {
+        flow.with(Priority::Moderation)
+    } else {
+        flow
+    }
 }
 
 #[cfg(test)]
@@ -53,13 +129,11 @@ mod tests {
         ShardRequest,
     };
     use throng_protocol::code::Code;
-    use throng_protocol::fair::{Flow, Priority};
-    use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Seq, UserId, UserNumber};
+    use throng_protocol::ids::{ChannelNumber, ClientMessageId, GroupId, Seq, UserId, UserNumber};
     use throng_protocol::model::{GrantClaims, KeptQualities, Level, Permissions};
-    use tokio::time::{Duration, Instant};
+    use tokio::time::Instant;
 
     use super::*;
-    use crate::upstream::Deadline;
     use crate::upstream::leaders::tests::upstream;
 
     const SHARD: ShardId = ShardId(101);
@@ -134,38 +208,78 @@ mod tests {
             (page(100, Some(grant())), flow(Priority::Normal), 13),
             (leave, flow(Priority::Moderation), 1),
             (page(1, None), None, 1),
-            (MetaRequest::Map.into(), None, 1),
         ] {
-            assert_eq!((request.spec().flow(), cost_of(&request)), (flow, cost));
+            assert_eq!(
+                (request.spec().flow(), cost_of(&request.spec())),
+                (flow, Some(cost))
+            );
+        }
+        assert_eq!(cost_of(&Request::from(MetaRequest::Map).spec()), None);
+    }
+
+    const NODE: NodeId = NodeId(1);
+
+    /// An upstream whose window to the leader is full of one group's sends.
+    async fn saturated() -> (Upstream, Vec<Ticket>) {
+        let (upstream, request, mut tickets) = (upstream(), send(1, false), Vec::new());
+        upstream.learn(Some(SHARD), NODE);
+        let gate = upstream.gate(Some(SHARD), NODE, &request);
+        while let Ok(ticket) = gate
+            .enter(1, Duration::ZERO, || flow_of(&request, Deadline::start()))
+            .await
+        {
+            tickets.push(ticket);
+        }
+        (upstream, tickets)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_window_refuses_with_a_delay_and_does_not_count_against_the_node() {
+        let ((upstream, _tickets), request) = (saturated().await, send(1, false));
+        let call = upstream.call(Some(SHARD), &[NODE], &request, Deadline::start());
+        let (refused, ()) = tokio::join!(call, async {
+            tokio::time::advance(LANE_WAIT_MAX / 2).await;
+            upstream.record_reply(NODE);
+        });
+        let error = refused.unwrap_err().into_error(1);
+        assert_eq!(
+            (error.code, error.retry_after_ms > 0),
+            (Code::Overloaded.number(), true)
+        );
+        assert_eq!(upstream.leader(SHARD), Some(NODE));
+        assert_eq!(upstream.metrics.upstream_failures.get(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn polls_and_the_lookups_of_a_moderator_pass_a_full_window() {
+        let (upstream, _tickets) = saturated().await;
+        for (request, by) in [
+            (MetaRequest::Map.into(), Deadline::start()),
+            (
+                page(1, Some(grant())),
+                Deadline::fence().for_moderation().restart(),
+            ),
+        ] {
+            assert!(upstream.admit(Some(SHARD), NODE, &request, by).await.is_ok());
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_wait_for_a_full_lane_ends_as_overloaded_and_does_not_count_against_the_node() {
-        let (upstream, node, request) = (upstream(), NodeId(1), send(1, false));
-        upstream.learn(Some(SHARD), node);
-        let gate = upstream.queues.of(node);
-        let fill = |cost| gate.enter(cost, Duration::ZERO, || request.spec().flow());
-        let _full = (
-            fill(LANE_QUEUE.capacity).await.unwrap(),
-            fill(LANE_QUEUE.reserve).await.unwrap(),
-        );
-        let refused = upstream
-            .call(Some(SHARD), &[node], &request, Deadline::start())
-            .await;
-        assert_eq!(refused.unwrap_err().code, Code::Overloaded);
-        assert_eq!(upstream.leader(SHARD), Some(node));
-        assert_eq!(upstream.metrics.upstream_failures.get(), 0);
-    }
-
-    #[tokio::test]
-    async fn a_call_that_the_lane_of_a_dead_node_or_former_leader_sheds_is_redirected() {
-        let (upstream, old, new) = (upstream(), NodeId(1), NodeId(2));
-        let refusal = || upstream.lane_refusal(Some(SHARD), old, Shed::Timeout);
-        upstream.learn(Some(SHARD), new);
-        assert_eq!(refusal(), Refusal::NotLeader { leader: Some(new) });
-        upstream.learn(Some(SHARD), old);
-        upstream.missed(Some(SHARD), old, Instant::now());
-        assert_eq!(refusal(), Refusal::NotLeader { leader: None });
+    async fn a_call_continues_if_the_full_window_is_that_of_a_dead_node_or_former_leader() {
+        let ((upstream, _tickets), request) = (saturated().await, send(1, false));
+        let admit = || upstream.admit(Some(SHARD), NODE, &request, Deadline::start());
+        let redirect = |result| match result {
+            Err(AttemptError::Refused(Refusal::NotLeader { leader })) => leader,
+            _ => panic!("no redirect"),
+        };
+        assert!(matches!(
+            admit().await,
+            Err(AttemptError::Silent { sent: false, .. })
+        ));
+        upstream.learn(Some(SHARD), NodeId(2));
+        assert_eq!(redirect(admit().await), Some(NodeId(2)));
+        upstream.learn(Some(SHARD), NODE);
+        upstream.missed(Some(SHARD), NODE, Instant::now());
+        assert_eq!(redirect(admit().await), None);
     }
 }

@@ -376,7 +376,7 @@ impl Upstream {
             return;
         }
         drop(reports);
-        // Replies to requests count too: a poll may be stuck behind them on a congested lane.
+        // Replies to requests count too: a poll may be waiting for a retransmission.
         let replies = |shard| {
             self.leader(shard)
                 .is_some_and(|node| self.led_by(shard, node, LEADER_REPORT_TTL))

@@ -38,6 +38,10 @@ impl Silences {
         silent
     }
 
+    pub fn last_reply(&self, node: NodeId) -> Option<Instant> {
+        self.last_reply.get(&node).copied()
+    }
+
     pub fn is_silent(&self, node: NodeId) -> bool {
         self.silent.contains_key(&node)
     }

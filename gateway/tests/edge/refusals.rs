@@ -119,6 +119,15 @@ async fn a_send_waits_out_a_short_election_and_is_unavailable_after_a_long_one()
 }
 
 #[tokio::test]
+async fn an_unanswered_request_is_not_sent_again_on_the_same_lane() {
+    let edge = Edge::start().await;
+    let mut client = Client::open(&edge, "ann").await;
+    let _held = edge.core.hold_grant.arm();
+    assert!(matches!(client.send(1, 1, "a").await, Message::Error(error) if error.code == 500));
+    assert_eq!(edge.core.grants.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
 async fn a_send_is_retried_while_the_shard_does_not_know_a_new_channel() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;

@@ -1102,7 +1102,10 @@ async fn serve(state: Arc<State>, node: NodeId, connection: ClusterConnection) {
                     cluster::encode_answer(&state.answer_of(node, request).await, version)
                 }
             };
-            let _ = serve_rpc(writer, reader, handler, 64).await;
+            let _ = match kind {
+                cluster::WORK_LANE => throng_transport::work::serve(writer, reader, handler, 64).await,
+                _ => serve_rpc(writer, reader, handler, 64).await,
+            };
         });
     }
 }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use throng_protocol::cluster::PeerId;
+use throng_protocol::cluster::{PeerId, REQUEST_LANE, WORK_LANE, WORK_SINCE};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -206,7 +206,11 @@ impl Peer {
         if let Some(client) = self.ready(addr, kind) {
             return Ok(client);
         }
-        let (writer, reader) = connection.open_lane(kind).await?;
+        // An older node gets clients' work on a second request lane.
+        let is_older = kind == WORK_LANE && connection.version() < WORK_SINCE;
+        let (writer, reader) = connection
+            .open_lane(if is_older { REQUEST_LANE } else { kind })
+            .await?;
         let client = RpcClient::new(writer, reader).speaking(connection.version());
         let mut lanes = self.lanes.lock();
         lanes.retain(|_, client| !client.is_lost());

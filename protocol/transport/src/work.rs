@@ -1,4 +1,4 @@
-//! Deadline propagation and load feedback for the RPCs of clients' work, on [`WORK_LANE`].
+//! Deadline propagation and load feedback for the RPCs of clients' work, on the [work lane](throng_protocol::cluster::WORK_LANE).
 //!
 //! A request ends with `u64 sent · u16 time to live`, and its response with `u16 feedback`, all big endian and in milliseconds. `sent`
 //! is on the lane's own clock. The server compares it with the fastest recent transit, as LEDBAT does, so it knows how long a request
@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
-use throng_protocol::cluster::{REQUEST_LANE, WORK_LANE, WORK_SINCE};
+use throng_protocol::cluster::WORK_SINCE;
 use tokio::time::Instant;
 
 use crate::adaptive_gate::{Feedback, Ticket};
@@ -37,16 +37,7 @@ struct Handling {
     feedback: Cell<Feedback>,
 }
 
-/// The kind of lane for clients' work at a wire version.
-pub fn lane(version: u16) -> u8 {
-    if version >= WORK_SINCE {
-        WORK_LANE
-    } else {
-        REQUEST_LANE
-    }
-}
-
-/// Sends a request on a [`lane`]. The ticket is held until the peer responds or the lane is lost, even if the call is dropped.
+/// Sends a request on a work lane. The ticket is held until the peer responds or the lane is lost, even if the call is dropped.
 pub async fn send(
     client: &RpcClient,
     mut payload: Bytes,
@@ -72,7 +63,7 @@ pub async fn send(
     client.send_with(payload, Some(Box::new(on_response))).await
 }
 
-/// Like [`serve_rpc`], for a [`WORK_LANE`]. A handler should refuse its request once no time is [`remaining`].
+/// Like [`serve_rpc`], for a work lane. A handler should refuse its request once no time is [`remaining`].
 pub async fn serve<H, F>(
     writer: LaneWriter,
     reader: LaneReader,

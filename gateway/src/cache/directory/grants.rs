@@ -110,7 +110,14 @@ impl Directory {
         let outdated = |answer: &Answered<_>| answer.as_ref().is_err_and(Refused::is_of_grant);
         let asked = self.asked_grants.call_fresh(
             (key.clone(), lookup.generation),
-            || fetch(Arc::clone(&self.upstream), who.clone(), group.clone()),
+            || {
+                fetch(
+                    Arc::clone(&self.upstream),
+                    who.clone(),
+                    group.clone(),
+                    by.restart(),
+                )
+            },
             outdated,
         );
         let granted = within(by, asked).await.and_then(|(answer, fresh)| {
@@ -212,14 +219,14 @@ fn key_of(who: &Identity, group: &GroupId) -> GrantKey {
     (who.app.clone(), group.clone(), who.number)
 }
 
-async fn fetch(upstream: Arc<Upstream>, who: Identity, group: GroupId) -> Answered<Grant> {
+async fn fetch(upstream: Arc<Upstream>, who: Identity, group: GroupId, by: Deadline) -> Answered<Grant> {
     let request = GroupRequest::Grant {
         user: who.user,
         number: who.number,
     }
     .of(&who.app, &group);
     let placed = PlacementKey::Group(&who.app, &group);
-    match upstream.call_key(placed, &request, Deadline::start()).await? {
+    match upstream.call_key(placed, &request, by).await? {
         Reply::Grant(grant) => Ok(grant),
         other => Err(Refused::unexpected(&other)),
     }

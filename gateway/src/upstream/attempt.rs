@@ -1,0 +1,229 @@
+//! One attempt of a call at one core node.
+//!
+//! A lane is reliable and FIFO, so a second copy of a request could only wait behind the first. A call that returns to a node therefore
+//! resumes waiting for the response to its earlier attempt.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+
+use throng_planted::planted;
+use throng_protocol::cluster::{self, PeerId, REQUEST_LANE, Refusal, Reply, Request, WORK_LANE};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_transport::rpc::PendingCall;
+use throng_transport::{PoolError, Ticket, work};
+use tokio::time::{Duration, Instant, timeout_at};
+
+use super::addresses::Source;
+use super::{Deadline, Upstream};
+use crate::limits::{ATTEMPT, LATE};
+
+/// Why an attempt at one node returned no reply.
+pub(super) enum AttemptError {
+    /// The node refused the request, or the queue for its lane shed it.
+    Refused(Refusal),
+    /// The request was not sent, because the node runs an older release.
+    Older,
+    /// There was no answer.
+    Silent {
+        /// The cause, as far as it is known.
+        text: String,
+        /// Whether the node may have received the request.
+        sent: bool,
+    },
+}
+
+impl AttemptError {
+    pub fn silent(text: impl Into<String>, sent: bool) -> Self {
+        Self::Silent {
+            text: text.into(),
+            sent,
+        }
+    }
+}
+
+/// The attempts of a call that timed out on a live lane; at most one per node.
+pub(super) type Unanswered = Vec<(NodeId, PendingCall)>;
+
+/// The progress of an attempt, which outlives its timeout.
+#[derive(Default)]
+struct Progress {
+    /// The admission of a client's work that is yet to be sent, and its deadline.
+    work: Option<(Ticket, Instant)>,
+    /// The address that is being connected to.
+    dialled: Option<(SocketAddr, Source)>,
+    sent: Option<PendingCall>,
+}
+
+impl Upstream {
+    /// Waits for the request's turn in the node's window, calls the node, and notes a missing reply. The attempt's timeout starts after
+    /// the wait, which is no evidence about the node.
+    pub(super) async fn attempt(
+        &self,
+        shard: Option<ShardId>,
+        node: NodeId,
+        request: &Request,
+        by: Deadline,
+        unanswered: &mut Unanswered,
+    ) -> Result<Reply, AttemptError> {
+        let mut progress = Progress::default();
+        match unanswered.iter().position(|(earlier, _)| *earlier == node) {
+            _ if planted!("resend_on_timeout") => unanswered.clear(),
+            Some(index) => progress.sent = Some(unanswered.swap_remove(index).1),
+            None => progress.work = self.admit(shard, node, request, by).await?.zip(Some(by.at())),
+        }
+        let (asked, round_trip) = (Instant::now(), self.round_trip(node));
+        let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
+        let late = LATE.of(round_trip);
+        let result = self
+            .exchange_until(node, request, &mut progress, until, late)
+            .await;
+        unanswered.extend(progress.sent.map(|call| (node, call)));
+        // A timeout that a short deadline caused is no evidence about the node.
+        let cut_short = by.passed() && asked.elapsed() < late * 2;
+        if matches!(result, Err(AttemptError::Silent { .. })) && !cut_short {
+            self.missed(shard, node, asked);
+        }
+        match result {
+            // Only the edge knows how many of its clients are waiting.
+            Err(AttemptError::Refused(Refusal::Code {
+                code: Code::Overloaded,
+                text,
+            })) => Err(self.defer(shard, node, request, text)),
+            result => result,
+        }
+    }
+
+    /// Calls one node once, without flow control.
+    pub(super) async fn ask(
+        &self,
+        node: NodeId,
+        request: &Request,
+        until: Instant,
+    ) -> Result<Reply, AttemptError> {
+        let late = LATE.of(self.round_trip(node));
+        self.exchange_until(node, request, &mut Progress::default(), until, late)
+            .await
+    }
+
+    /// Probes the node if its reply takes longer than `late`, and starts a trial of its other address if connecting times out.
+    async fn exchange_until(
+        &self,
+        node: NodeId,
+        request: &Request,
+        progress: &mut Progress,
+        until: Instant,
+        late: Duration,
+    ) -> Result<Reply, AttemptError> {
+        {
+            let mut exchange = pin!(self.exchange(node, request, progress));
+            // Arm one timer at a time: most replies arrive before the first fires.
+            let late = Instant::now() + late;
+            let mut answered = timeout_at(late.min(until), &mut exchange).await;
+            if answered.is_err() && late < until {
+                self.note_late(node);
+                answered = timeout_at(until, exchange).await;
+            }
+            if let Ok(result) = answered {
+                return result;
+            }
+        }
+        if let Some((addr, source)) = progress.dialled {
+            self.try_other_address(node, Some(addr), source);
+        }
+        let text = format!("core node {node} did not answer in time");
+        Err(AttemptError::silent(text, progress.sent.is_some()))
+    }
+
+    async fn exchange(
+        &self,
+        node: NodeId,
+        request: &Request,
+        progress: &mut Progress,
+    ) -> Result<Reply, AttemptError> {
+        let call = match progress.sent.take() {
+            Some(call) => call,
+            None => self.send(node, request, progress).await?,
+        };
+        let version = call.version();
+        let answer = progress.sent.insert(call).response().await;
+        progress.sent = None;
+        let answer =
+            answer.map_err(|error| AttemptError::silent(format!("core node {node}: {error}"), true))?;
+        self.record_reply(node);
+        match cluster::decode_answer(&answer, version) {
+            Ok(answer) => answer.map_err(AttemptError::Refused),
+            Err(error) => Err(AttemptError::silent(format!("core node {node}: {error}"), true)),
+        }
+    }
+
+    async fn send(
+        &self,
+        node: NodeId,
+        request: &Request,
+        progress: &mut Progress,
+    ) -> Result<PendingCall, AttemptError> {
+        let unsent = |text: String| AttemptError::silent(text, false);
+        let (addr, source) = *progress.dialled.insert(self.address(node).await.map_err(unsent)?);
+        let lane = if progress.work.is_some() {
+            WORK_LANE
+        } else {
+            REQUEST_LANE
+        };
+        let client = self.pool.rpc(PeerId::Core(node), addr, lane).await;
+        progress.dialled = None;
+        let client = client.map_err(|error| {
+            if matches!(error, PoolError::Connect(_)) {
+                self.try_other_address(node, Some(addr), source);
+            }
+            unsent(error.to_string())
+        })?;
+        self.check_bound().map_err(unsent)?;
+        let payload = request
+            .encode(client.version())
+            .map_err(|_| AttemptError::Older)?;
+        let call = match progress.work.take() {
+            Some((ticket, deadline)) => work::send(&client, payload, deadline, Some(ticket)).await,
+            None => client.send(payload).await,
+        };
+        call.map_err(|error| unsent(format!("core node {node}: {error}")))
+    }
+
+    /// If a node is unreachable at `addr`, tries its address from the other source (configuration or map). This may outlast an attempt,
+    /// so it runs in the background, and calls use the old address meanwhile.
+    pub(super) fn try_other_address(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
+        let trial = self
+            .places
+            .begin_trial(node, source, self.current_map().as_deref());
+        let Some((address, other)) = trial else { return };
+        let (pool, places) = (self.pool.clone(), self.places.clone());
+        tokio::spawn(async move {
+            let peer = PeerId::Core(node);
+            let there = match addr {
+                Some(addr) => pool.connection(peer, addr).await.is_ok(),
+                None => false,
+            };
+            if !there
+                && let Ok(addr) = pool.look_up(&address).await
+                && pool.connection(peer, addr).await.is_ok()
+            {
+                places.reached(node, other);
+            }
+            places.end_trial(node);
+        });
+    }
+
+    pub(super) async fn address(&self, node: NodeId) -> Result<(SocketAddr, Source), String> {
+        let Some((address, source)) = self.places.of(node, self.current_map().as_deref()) else {
+            // A redirect has named a node that is newer than the map.
+            self.map_stale.notify_one();
+            return Err(format!("the address of core node {node} is not known"));
+        };
+        let resolved = self.pool.look_up(&address).await;
+        let resolved = resolved.map_err(|error| format!("{address} cannot be resolved: {error}"));
+        if resolved.is_err() {
+            self.try_other_address(node, None, source);
+        }
+        Ok((resolved?, source))
+    }
+}
