@@ -501,9 +501,15 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// the presence lane.
 pub(crate) const READS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of read positions queued per shard, at about 200 bytes each: enough to fill ten commands. Further ones are
-/// refused, and clients retry.
+/// The maximum number of read positions queued per shard, at about 200 bytes each: enough to fill ten commands. A shard that stores
+/// fewer within [`READS_BATCH_TIME`] has a shorter queue. Further ones are refused, and clients retry.
 pub(crate) const READS_WAITING_MAX: usize = 10_000;
+
+/// Half of [`REQUEST_BUDGET`]: a read position waits for the batch in flight, and then for its own.
+pub(crate) const READS_BATCH_TIME: Duration = Duration::from_millis(750);
+
+/// The least that a slow shard reduces that queue, and with it a batch, to.
+pub(crate) const READS_WAITING_MIN: usize = 64;
 
 /// The maximum size of a channel list response, including its version and group names. Leaves room for the envelope in the largest frame.
 pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;

@@ -150,11 +150,6 @@ impl Metrics {
         )
     }
 
-    /// Like [`Self::overloaded`], for a lane whose node and app the caller does not name.
-    pub fn shed(&self, _queue: &'static str, reason: Shed) -> Refused {
-        self.overloaded(Queue::Lane(throng_protocol::ids::NodeId(0)), None, reason)
-    }
-
     /// Sets the metrics that identify this edge and its build.
     pub fn identify(&self, edge: EdgeId, region: Option<&Region>) {
         let labels = [

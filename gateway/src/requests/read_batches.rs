@@ -2,7 +2,7 @@
 //!
 //! Read reports are more frequent than writes, so each shard gets one command per second, unless the reports
 //! do not fit into one. After an idle period the first report is sent at once. Pending reports for the same
-//! user and channel are coalesced.
+//! user and channel are coalesced. The queue holds only as many as the shard stores before their callers give up.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,25 +10,33 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_protocol::cluster::{READS_MAX, ReadUpTo, Reply, ShardRequest, UserRead};
 use throng_protocol::ids::{ChannelNumber, ShardId, UserId};
+use throng_transport::RetryPacer;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Duration, Instant, sleep_until, timeout_at};
 
-use crate::limits::{READS_INTERVAL, READS_WAITING_MAX};
+use crate::limits::{READS_BATCH_TIME, READS_INTERVAL, READS_WAITING_MAX, READS_WAITING_MIN};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
 
 /// The callers that wait for the stored position after a report.
 type Answers = Vec<oneshot::Sender<Result<ReadUpTo, Refused>>>;
 
+type Place = (UserId, ChannelNumber);
+
 /// The pending reports for one shard.
 #[derive(Debug, Default)]
 struct Queue {
     /// By user and channel, each in arrival order.
-    waiting: BTreeMap<(UserId, ChannelNumber), Vec<(UserRead, Answers)>>,
+    waiting: BTreeMap<Place, Vec<(UserRead, Answers)>>,
     /// The total number of reports in `waiting`.
     count: usize,
     /// Whether a task is sending this queue.
     is_sent: bool,
+    /// The reports per second that the shard stored in its last full batch.
+    throughput: Option<f64>,
+    retries: RetryPacer,
+    /// Where the next batch continues, so that no user starves.
+    cursor: Option<Place>,
 }
 
 /// The pending read reports of an edge, by session shard.
@@ -39,30 +47,56 @@ pub(crate) struct Reads {
 }
 
 impl Queue {
+    fn capacity(&self) -> usize {
+        let in_time = self
+            .throughput
+            .map(|rate| (rate * READS_BATCH_TIME.as_secs_f64()) as usize);
+        in_time.map_or(READS_WAITING_MAX, |count| {
+            count.clamp(READS_WAITING_MIN, READS_WAITING_MAX)
+        })
+    }
+
+    fn batch_max(&self) -> usize {
+        READS_MAX.min(self.capacity())
+    }
+
     /// Queues a report, or merges it into the previous one; `false` if the queue is full.
     fn push(&mut self, read: UserRead, answer: oneshot::Sender<Result<ReadUpTo, Refused>>) -> bool {
-        let of_place = self.waiting.entry((read.user.clone(), read.channel)).or_default();
-        match of_place.last_mut() {
+        let (place, is_full) = ((read.user.clone(), read.channel), self.count >= self.capacity());
+        match self
+            .waiting
+            .get_mut(&place)
+            .and_then(|reports| reports.last_mut())
+        {
             Some((last, answers)) if can_merge(last, &read) => {
                 last.read.position = last.read.position.max(read.read.position);
                 answers.push(answer);
             }
-            _ if self.count >= READS_WAITING_MAX => return false,
+            _ if is_full => return false,
             _ => {
                 self.count += 1;
-                of_place.push((read, vec![answer]));
+                self.waiting.entry(place).or_default().push((read, vec![answer]));
             }
         }
         true
     }
 
+    fn pop(&mut self) -> Option<(Place, Vec<(UserRead, Answers)>)> {
+        let next = self
+            .cursor
+            .take()
+            .and_then(|cursor| self.waiting.range(cursor..).next());
+        let (place, _) = next.or_else(|| self.waiting.first_key_value())?;
+        self.waiting.remove_entry(self.cursor.insert(place.clone()))
+    }
+
     /// Takes as many reports as fit into one command.
     fn next(&mut self) -> (Vec<UserRead>, Vec<Answers>) {
         let (mut reads, mut answers) = (Vec::new(), Vec::new());
-        while reads.len() < READS_MAX
-            && let Some((place, mut of_place)) = self.waiting.pop_first()
+        while reads.len() < self.batch_max()
+            && let Some((place, mut of_place)) = self.pop()
         {
-            let room = (READS_MAX - reads.len()).min(of_place.len());
+            let room = (self.batch_max() - reads.len()).min(of_place.len());
             self.count -= room;
             for (read, waits) in of_place.drain(..room) {
                 reads.push(read);
@@ -100,10 +134,11 @@ impl Reads {
         let begins = {
             let mut shards = self.shards.lock();
             let queue = shards.entry(shard).or_default();
+            let app = read.app.clone();
             if !queue.push(read, answer) {
-                return Err(Refused::unavailable(
-                    "too many read positions are queued for a shard",
-                ));
+                let rate = queue.capacity() as f64 / READS_BATCH_TIME.as_secs_f64();
+                let delay = queue.retries.refuse(1, rate, Instant::now());
+                return Err(self.upstream.refuse_for(shard, &app, delay));
             }
             !std::mem::replace(&mut queue.is_sent, true)
         };
@@ -121,14 +156,17 @@ impl Reads {
     /// Sends a shard's queue in batches until it is empty.
     async fn send(self: Arc<Self>, shard: ShardId) {
         loop {
-            let next = Instant::now() + READS_INTERVAL;
-            let Some((reads, answers)) = self.next(shard) else {
+            let began = Instant::now();
+            let Some((reads, answers, is_full)) = self.next(shard) else {
                 return;
             };
-            let is_full = reads.len() >= READS_MAX;
             let asked = reads.len();
             let request = ShardRequest::Read { reads }.to(shard);
-            let holds = match self.upstream.call_shard(shard, &request, Deadline::start()).await {
+            let holds = match self
+                .upstream
+                .call_shard(shard, &request, Deadline::start().urgent())
+                .await
+            {
                 Ok(Reply::Read(holds)) if holds.len() == asked => Ok(holds),
                 Ok(other) => Err(Refused::unexpected(&other)),
                 Err(refused) => Err(refused),
@@ -142,20 +180,32 @@ impl Reads {
                     });
                 }
             }
-            if !is_full {
-                sleep_until(next).await;
+            if is_full && let Some(queue) = self.shards.lock().get_mut(&shard) {
+                // A quick refusal is no sign of speed.
+                let least = if holds.is_ok() {
+                    Duration::ZERO
+                } else {
+                    READS_INTERVAL
+                };
+                queue.throughput = Some(asked as f64 / began.elapsed().max(least).as_secs_f64());
+            }
+            if !is_full || holds.is_err() {
+                sleep_until(began + READS_INTERVAL).await;
             }
         }
     }
 
-    fn next(&self, shard: ShardId) -> Option<(Vec<UserRead>, Vec<Answers>)> {
+    /// The next batch, and whether it is full.
+    fn next(&self, shard: ShardId) -> Option<(Vec<UserRead>, Vec<Answers>, bool)> {
         let mut shards = self.shards.lock();
         let queue = shards.get_mut(&shard)?;
         if queue.count == 0 {
             shards.remove(&shard);
             return None;
         }
-        Some(queue.next())
+        let is_full = queue.count >= queue.batch_max();
+        let (reads, answers) = queue.next();
+        Some((reads, answers, is_full))
     }
 }
 
@@ -182,6 +232,17 @@ mod tests {
             back,
             name: None,
         }
+    }
+
+    #[test]
+    fn a_slow_shard_gets_a_shorter_queue_and_smaller_batches() {
+        let mut queue = Queue {
+            throughput: Some(200.0),
+            ..Queue::default()
+        };
+        let accepted = (0..300).filter(|user| queue.push(read(*user, 1, false), oneshot::channel().0));
+        assert_eq!((accepted.count(), queue.waiting.len()), (150, 150));
+        assert_eq!(queue.next().0.len(), 150);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use throng_transport::{AdaptiveGate, Ticket};
 
 use super::{AttemptError, Deadline, Upstream};
 use crate::limits::{LANE_QUEUE, LANE_UNIT_BYTES, LANE_WAIT_MAX};
+use crate::refused::Refused;
 
 /// The name under which the batches and cache fills for several apps take their turns.
 const SHARED_WORK: &str = "*";
@@ -86,6 +87,15 @@ impl Upstream {
             self.gate(shard, node, request)
                 .retry_after(&flow, cost.unwrap_or(1)),
         )
+    }
+
+    /// Counts and refuses a request for which a shard's next batches have no room.
+    pub fn refuse_for(&self, shard: ShardId, app: &AppId, delay: Duration) -> Refused {
+        let refused = match self.leader(shard) {
+            Some(node) => self.metrics.overloaded(Queue::Lane(node), Some(app), Shed::Full),
+            None => Refused::unavailable("the shard has no leader now"),
+        };
+        refused.retry_after_ms(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX))
     }
 
     fn gate(&self, shard: Option<ShardId>, node: NodeId, request: &Request) -> Arc<AdaptiveGate> {
