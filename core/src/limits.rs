@@ -64,8 +64,8 @@ pub(crate) const SEARCH_REFILL_CANDIDATES: usize = 200;
 /// The candidates that a search verifies before it yields. Each may have 16 KiB to tokenize.
 pub(crate) const SEARCH_CANDIDATES_AT_ONCE: usize = 8;
 
-/// The maximum wait in the commit queue or the read queue. The refusal must reach an edge before the edge abandons the attempt, after
-/// 900 ms, and repeats it.
+/// The maximum wait in the commit queue or the read queue. The refusal must reach an edge before the edge looks for another
+/// leader, after 900 ms.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The longest that a batch of imported messages waits for the shard's other batches: half of [`BACK_END_ATTEMPT_TIMEOUT`].
@@ -226,6 +226,9 @@ pub const BLOCK_BATCH_DELAY: Duration = Duration::from_millis(5);
 
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
+
+/// The longest pause of a call that a full queue refuses again and again. It doubles from [`CALL_RETRY_PAUSE`].
+pub(crate) const CALL_OVERLOAD_PAUSE_MAX: Duration = Duration::from_millis(640);
 
 /// A last attempt that the deadline ends within this time says nothing about its node, so the call reports the previous refusal.
 pub(crate) const CALL_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);

@@ -10,10 +10,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::TryFutureExt as _;
 use parking_lot::{Mutex, RwLock};
-use throng_protocol::cluster::{self, Answer, ClusterDecodeError, PeerId, REQUEST_LANE, Request};
+use throng_protocol::cluster::{self, Answer, ClusterDecodeError, PeerId, REQUEST_LANE, Request, WORK_LANE};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo};
-use throng_transport::{ClusterPool, PathStats, PoolError, RpcClient, RpcError};
+use throng_transport::{ClusterPool, PathStats, PoolError, RpcClient, RpcError, work};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -386,14 +386,20 @@ impl Peers {
         request: &Request,
         timeout: Duration,
     ) -> Result<Answer, PeerError> {
-        let (began, connecting) = (
-            Instant::now(),
-            tokio::time::timeout(timeout, self.rpc(node, REQUEST_LANE)),
-        );
-        let client = connecting
-            .await
-            .map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
-        send_request(&client, node, request, timeout.saturating_sub(began.elapsed())).await
+        let deadline = Instant::now() + timeout;
+        let exchange = async {
+            if !request.spec().is_client_work() {
+                return send_request(&self.rpc(node, REQUEST_LANE).await?, node, request, timeout).await;
+            }
+            let client = self.rpc(node, WORK_LANE).await?;
+            let payload = request
+                .encode(client.version())
+                .map_err(|_| PeerError::Older(node))?;
+            let mut call = work::send(&client, payload, deadline, None).await?;
+            Ok(cluster::decode_answer(&call.response().await?, client.version())?)
+        };
+        let answer = tokio::time::timeout_at(deadline, exchange).await;
+        answer.map_err(|_| PeerError::Rpc(RpcError::Timeout))?
     }
 }
 

@@ -18,7 +18,7 @@ use crate::cluster::peers::PeerError;
 use crate::dispatch;
 use crate::limits::{
     BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_CONCLUSIVE_WAIT,
-    CALL_MISSED_HEARTBEATS, CALL_RETRY_PAUSE, CALL_TIMEOUT, OUTAGE_REFUSAL_DELAY,
+    CALL_MISSED_HEARTBEATS, CALL_OVERLOAD_PAUSE_MAX, CALL_RETRY_PAUSE, CALL_TIMEOUT, OUTAGE_REFUSAL_DELAY,
 };
 use crate::refusal::refused;
 
@@ -120,7 +120,7 @@ pub(super) fn shard_for(ctx: &Context, spec: Spec<'_>) -> Result<ShardId, Refusa
 async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Request) -> Answer {
     let deadline = Instant::now() + caller.timeout(request);
     let mut hint = ctx.cluster.known_leader(shard);
-    let mut turn = 0;
+    let (mut turn, mut pause) = (0, CALL_RETRY_PAUSE);
     let mut last = Refusal::NotLeader { leader: None };
     let mut may_have_run = false;
     while Instant::now() < deadline {
@@ -139,7 +139,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         );
         let answer = match attempt.await {
             Ok(answer) => answer,
-            Err(_) if is_rushed && matches!(last, Refusal::Code { .. } | Refusal::Overloaded { .. }) => break,
+            Err(_) if is_rushed && matches!(last, Refusal::Code { .. }) => break,
             Err(_) => Err(timed_out(ctx, node)),
         };
         match answer {
@@ -162,18 +162,25 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                 if code.class() != Class::Retryable {
                     return Err(last);
                 }
-                sleep(CALL_RETRY_PAUSE).await;
+                sleep(pause).await;
+                if code == Code::Overloaded {
+                    pause = CALL_OVERLOAD_PAUSE_MAX.min(2 * pause);
+                }
             }
-            Err(overloaded @ Refusal::Overloaded { .. }) => {
-                last = overloaded;
-                sleep(CALL_RETRY_PAUSE).await;
+            Err(Refusal::Overloaded { text, .. }) if may_have_run => {
+                return Err(refused(Code::Unavailable, text));
             }
             // `rate_limited` promises that the request had no effect.
             Err(Refusal::RateLimited(limited)) if may_have_run => {
                 let text = format!("an earlier attempt may have been executed, and now {limited}");
                 return Err(refused(Code::Unavailable, text));
             }
-            Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_))) => {
+            Err(
+                other @ (Refusal::GrantStale
+                | Refusal::NoAccess
+                | Refusal::RateLimited(_)
+                | Refusal::Overloaded { .. }),
+            ) => {
                 return Err(other);
             }
         }

@@ -6,13 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use throng_protocol::cluster::{
     self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, MetaRequest, NodeRequest, PRESENCE_LANE, PeerId,
-    REQUEST_LANE, Reply, Request, SHARD_BACKUP_LANE,
+    REQUEST_LANE, Refusal, Reply, Request, SHARD_BACKUP_LANE, WORK_LANE,
 };
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::NodeId;
 use throng_raft_store::wire::RaftAnswer;
 use throng_transport::cluster::{LaneReader, LaneWriter};
-use throng_transport::{AcceptError, ClusterConnection, ClusterEndpoint, LinkClosed, serve_rpc};
+use throng_transport::overload::Queue;
+use throng_transport::{
+    AcceptError, ClusterConnection, ClusterEndpoint, Feedback, LinkClosed, serve_rpc, work,
+};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -125,7 +128,7 @@ impl Listener {
         mut reader: LaneReader,
     ) {
         let ended = match (kind, peer) {
-            (REQUEST_LANE, _) => self.requests(peer, version, writer, reader).await,
+            (REQUEST_LANE | WORK_LANE, _) => self.requests(peer, version, kind, writer, reader).await,
             (FEED_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_feed() => {
                 feed::serve(&self.ctx.cluster, &self.ctx.feeds, version, writer, reader)
                     .await
@@ -219,6 +222,7 @@ impl Listener {
         &self,
         peer: PeerId,
         version: u16,
+        lane: u8,
         writer: LaneWriter,
         reader: LaneReader,
     ) -> Result<(), String> {
@@ -227,6 +231,9 @@ impl Listener {
             let in_flight = ctx.requests.token();
             async move {
                 let _in_flight = in_flight;
+                if work::remaining() == Some(Duration::ZERO) {
+                    return cluster::encode_answer(&Err(expired(&ctx)), version);
+                }
                 let mut answer: Answer = match Request::decode(&request, version) {
                     Ok(request)
                         if identity::is_suspect(&ctx.cluster, peer, version) && !is_for_joining(&request) =>
@@ -246,10 +253,23 @@ impl Listener {
                     // source port.
                     ctx.cluster.peers.use_configured_addresses(map);
                 }
+                if let Err(
+                    Refusal::NotLeader { .. }
+                    | Refusal::Code {
+                        code: Code::Unavailable,
+                        ..
+                    },
+                ) = answer
+                {
+                    work::report(Feedback::Inconclusive);
+                }
                 cluster::encode_answer(&answer, version)
             }
         };
-        let served = serve_rpc(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await;
+        let served = match lane {
+            WORK_LANE => work::serve(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await,
+            _ => serve_rpc(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await,
+        };
         served.map_err(|error| error.to_string())
     }
 
@@ -257,6 +277,13 @@ impl Listener {
         self.tasks
             .spawn(until_cancelled(self.stop.clone(), Box::pin(task)));
     }
+}
+
+/// Refuses a request whose caller has given up, without decoding it.
+fn expired(ctx: &Context) -> Refusal {
+    work::report(Feedback::Congested);
+    ctx.cluster.counters().overloads.record(Queue::Requests, None);
+    refused(Code::Overloaded, "the request has expired")
 }
 
 /// Whether a request is one that a core node must be able to make before it is added to the cluster.

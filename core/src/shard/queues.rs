@@ -10,7 +10,7 @@ use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Shed};
 use throng_protocol::ids::ShardId;
 use throng_transport::overload::Queue;
-use throng_transport::{FairGate, Permit};
+use throng_transport::{FairGate, Feedback, Permit, work};
 use tokio::time::Instant;
 
 use super::crowd::{Crowds, Source};
@@ -64,7 +64,7 @@ impl Queues {
             flow.clone()
                 .inspect(|_| self.was_full.store(true, Ordering::Relaxed))
         };
-        let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, contended).await;
+        let turn = self.commits.enter(cost, wait_max(), contended).await;
         turn.map_err(|reason| self.shed(Queue::Commit(self.shard), flow.as_ref(), reason))
     }
 
@@ -95,7 +95,7 @@ impl Queues {
     pub async fn read_turn(&self, flow: impl FnOnce() -> Option<Flow>) -> Result<Permit<'_>, Refusal> {
         let mut queued = None;
         let contended = || flow().inspect(|flow| queued = Some(flow.clone()));
-        let turn = self.reads.enter(1, QUEUE_WAIT_MAX, contended).await;
+        let turn = self.reads.enter(1, wait_max(), contended).await;
         let turn = turn.map_err(|reason| self.shed(Queue::History(self.shard), queued.as_ref(), reason))?;
         // A read is synchronous. Without this, the reads that one quorum round releases would wait in the runtime's FIFO queue
         // instead of this one, ahead of other apps' reads and commits.
@@ -104,10 +104,18 @@ impl Queues {
     }
 
     fn shed(&self, queue: Queue, flow: Option<&Flow>, reason: Shed) -> Refusal {
+        if reason != Shed::LowPriority {
+            work::report(Feedback::Congested);
+        }
         self.counters.overloads.record(queue, flow.map(Flow::owner));
         let text = format!("too many requests are pending on shard {}: {reason}", self.shard);
         refused(Code::Overloaded, text)
     }
+}
+
+/// A request leaves a queue when its caller gives up.
+fn wait_max() -> Duration {
+    work::remaining().map_or(QUEUE_WAIT_MAX, |time| time.min(QUEUE_WAIT_MAX))
 }
 
 /// A queue's share of the bandwidth-delay product of a commit.

@@ -1,11 +1,13 @@
-//! Load shedding in a shard's commit queue.
+//! Load shedding: expired requests, and a shard's commit queue.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use throng_protocol::cluster::{ChannelInfo, Grant, Qualities, Refusal, Request};
+use throng_protocol::cluster::{ChannelInfo, Grant, Qualities, Refusal, Request, WORK_LANE, decode_answer};
 use throng_protocol::code::Code;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::KeptQualities;
+use throng_transport::{RpcClient, work};
+use tokio::time::{Duration, Instant};
 
 use crate::slow_motion::{self, slowed};
 use crate::support::{TestCluster, append, edit_append, metric, until_async};
@@ -27,6 +29,29 @@ fn low(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
         };
         append.qualities = KeptQualities::from(said).boxed();
     })
+}
+
+#[tokio::test]
+async fn an_expired_request_is_refused_without_being_executed() {
+    let cluster = TestCluster::start().await;
+    let edge = cluster.edge();
+    let (_, hall, grant) = edge.town().await;
+    edge.append(&hall, &grant, 1, "first").await.unwrap();
+    let (writer, reader) = edge.lane(cluster.leader_of(hall.shard).await, WORK_LANE).await;
+    let client = RpcClient::new(writer, reader);
+    for (id, seconds, text) in [(2, 0, "expired"), (3, 60, "in time")] {
+        let request = append(&hall, &grant, id, text).encode(client.version()).unwrap();
+        let call = work::send(
+            &client,
+            request,
+            Instant::now() + Duration::from_secs(seconds),
+            None,
+        )
+        .await;
+        let answer = decode_answer(&call.unwrap().response().await.unwrap(), client.version()).unwrap();
+        assert_eq!(answer.is_err_and(|refusal| refusal.is_overloaded()), seconds == 0);
+    }
+    assert_eq!(edge.history(&hall).await, ["first", "in time"]);
 }
 
 #[tokio::test]
