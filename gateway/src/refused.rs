@@ -77,6 +77,11 @@ impl Refused {
         self
     }
 
+    /// The wait that an overloaded queue has asked for.
+    pub fn retry_after(&self) -> Duration {
+        Duration::from_millis(self.retry_after_ms.into())
+    }
+
     /// The frame for the client.
     pub fn into_error(self, request: RequestId) -> message::Error {
         let mut error = message::Error::new(request, self.code, self.text);

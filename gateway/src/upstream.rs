@@ -59,7 +59,7 @@ pub(crate) struct Deadline {
     at: Instant,
     work: Duration,
     /// Whether all calls under it have the priority of moderation.
-    is_moderation: bool,
+    is_urgent: bool,
 }
 
 impl Deadline {
@@ -68,7 +68,7 @@ impl Deadline {
         Self {
             at: Instant::now() + REQUEST_BUDGET,
             work: Duration::ZERO,
-            is_moderation: false,
+            is_urgent: false,
         }
     }
 
@@ -77,14 +77,15 @@ impl Deadline {
         Self {
             at: Instant::now() + FENCE_BUDGET,
             work: FENCE_WORK,
-            is_moderation: false,
+            is_urgent: false,
         }
     }
 
-    /// For the lookups that precede a sanction, which must not wait behind the flood that it is meant to stop.
-    pub fn for_moderation(self) -> Self {
+    /// For the lookups that precede a sanction, which must not wait behind the flood that it is meant to stop, and for bounded
+    /// requests on which many clients depend.
+    pub fn urgent(self) -> Self {
         Self {
-            is_moderation: true,
+            is_urgent: true,
             ..self
         }
     }
@@ -92,7 +93,7 @@ impl Deadline {
     /// A new ordinary deadline of the same priority, for a lookup that other requests may join.
     pub fn restart(self) -> Self {
         Self {
-            is_moderation: self.is_moderation,
+            is_urgent: self.is_urgent,
             ..Self::start()
         }
     }

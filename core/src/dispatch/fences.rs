@@ -247,7 +247,7 @@ pub(super) async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> R
             }
         }
     };
-    match tokio::time::timeout(FENCE_TIMEOUT, wait).await {
+    match tokio::time::timeout(FENCE_TIMEOUT, throng_transport::work::external(wait)).await {
         Ok(done) => done?,
         Err(_) => {
             waits = unacked(replica, &waits)?;

@@ -156,9 +156,14 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                     sleep(CALL_RETRY_PAUSE).await;
                 }
             }
+            Err(Refusal::Overloaded { text, .. }) if may_have_run => {
+                return Err(refused(Code::Unavailable, text));
+            }
             Err(Refusal::Code { code, text }) => {
                 may_have_run |= code != Code::Overloaded;
-                last = Refusal::Code { code, text };
+                // `overloaded` promises that the request had no effect.
+                let is_in_doubt = may_have_run && code == Code::Overloaded;
+                last = refused(if is_in_doubt { Code::Unavailable } else { code }, text);
                 if code.class() != Class::Retryable {
                     return Err(last);
                 }
@@ -166,9 +171,6 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                 if code == Code::Overloaded {
                     pause = CALL_OVERLOAD_PAUSE_MAX.min(2 * pause);
                 }
-            }
-            Err(Refusal::Overloaded { text, .. }) if may_have_run => {
-                return Err(refused(Code::Unavailable, text));
             }
             // `rate_limited` promises that the request had no effect.
             Err(Refusal::RateLimited(limited)) if may_have_run => {

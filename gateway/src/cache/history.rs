@@ -367,7 +367,7 @@ impl HistoryCache {
     async fn stretch(&self, info: &ChannelInfo, epoch: Epoch, range: (Seq, Seq)) -> Result<Stretch, Refused> {
         let read = self
             .upstream
-            .stretch(info, epoch, range, Deadline::start())
+            .stretch(info, epoch, range, Deadline::start().urgent())
             .await?;
         self.metrics.pages.read_from_core(&read.page.entries);
         Ok(read)

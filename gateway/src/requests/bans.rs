@@ -22,7 +22,7 @@ carry_out! {
 
 impl Requests {
     async fn ban(&self, ban: Ban) -> Result<Answer, Refused> {
-        let (who, group, by) = (&self.member.who, &ban.group, Deadline::fence().for_moderation());
+        let (who, group, by) = (&self.member.who, &ban.group, Deadline::fence().urgent());
         let mut request = BanUsers {
             by: Some(who.number),
             until_ms: match ban.until_ms {

@@ -137,7 +137,7 @@ impl Requests {
         user: &UserId,
         by: Deadline,
     ) -> Result<UserNumber, Refused> {
-        let (directory, by) = (&self.context.directory, by.for_moderation());
+        let (directory, by) = (&self.context.directory, by.urgent());
         // Only members may resolve names.
         directory.grant(&self.member.who, group, by).await?;
         let known = directory.known_user(&self.member.who.app, user, by).await?;

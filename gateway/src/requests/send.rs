@@ -132,7 +132,7 @@ impl Requests {
         match directory.version(&self.member.who.app, group, by).await {
             Ok(version) => Ok(version),
             // Do not fail the message. Members that have just joined may then miss it in their mentions.
-            Err(refused) if refused.code == Code::Unavailable => Ok(0),
+            Err(refused) if matches!(refused.code, Code::Unavailable | Code::Overloaded) => Ok(0),
             Err(refused) => Err(refused),
         }
     }

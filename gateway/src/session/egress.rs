@@ -266,7 +266,7 @@ impl Egress {
                     let channel_number = channel.info().number;
                     tracing::debug!(channel = %channel_number, %error, "cannot read a catch-up page yet");
                     self.bulk().queue.push(&channel);
-                    sleep(jittered(PAGE_RETRY)).await;
+                    sleep(jittered(PAGE_RETRY).max(error.retry_after())).await;
                 }
             }
         }

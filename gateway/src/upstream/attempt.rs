@@ -89,7 +89,7 @@ impl Upstream {
             Err(AttemptError::Refused(Refusal::Code {
                 code: Code::Overloaded,
                 text,
-            })) => Err(self.defer(shard, node, request, text)),
+            })) => Err(self.defer(shard, node, request, by, text)),
             result => result,
         }
     }

@@ -10,15 +10,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use throng_protocol::cluster::files::FilesRequest;
 use throng_protocol::cluster::spec::Spec;
-use throng_protocol::cluster::{Refusal, Request};
+use throng_protocol::cluster::{By, Change, Refusal, Request, ShardRequest};
 use throng_protocol::fair::{Flow, Priority, Shed};
-use throng_protocol::ids::{AppId, NodeId, ShardId};
+use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
+use throng_protocol::model::Permissions;
 use throng_protocol::placement::Plane;
 use throng_transport::overload::Queue;
 use throng_transport::{AdaptiveGate, Ticket};
 
-use super::{AttemptError, Deadline, Upstream};
-use crate::limits::{LANE_QUEUE, LANE_UNIT_BYTES, LANE_WAIT_MAX};
+use super::{AttemptError, Deadline, Upstream, jittered};
+use crate::limits::{ATTEMPT, LANE_QUEUE, LANE_UNIT_BYTES, LANE_WAIT_MAX};
 use crate::refused::Refused;
 
 /// The name under which the batches and cache fills for several apps take their turns.
@@ -70,7 +71,12 @@ impl Upstream {
         let flow = flow();
         let app = Some(flow.owner()).filter(|app| app.as_str() != SHARED_WORK);
         let text = self.metrics.overloaded(Queue::Lane(node), app, reason).text;
-        Err(overloaded(text, gate.retry_after(&flow, cost)))
+        // If the node has just failed, a new leader can take the backlog in about a second.
+        let delay = match self.has_replied(node, LANE_WAIT_MAX) {
+            true => gate.retry_after(&flow, cost),
+            false => jittered(ATTEMPT.least),
+        };
+        Err(overloaded(text, delay))
     }
 
     /// Adds a retry delay to a node's own `overloaded`.
@@ -79,9 +85,10 @@ impl Upstream {
         shard: Option<ShardId>,
         node: NodeId,
         request: &Request,
+        by: Deadline,
         text: String,
     ) -> AttemptError {
-        let (flow, cost) = (flow_of(request, Deadline::start()), cost_of(&request.spec()));
+        let (flow, cost) = (flow_of(request, by), cost_of(&request.spec()));
         overloaded(
             text,
             self.gate(shard, node, request)
@@ -122,25 +129,50 @@ fn cost_of(spec: &Spec<'_>) -> Option<usize> {
 }
 
 fn flow_of(request: &Request, by: Deadline) -> Flow {
-    let shared = || Flow::app(&AppId::new(SHARED_WORK).expect("invariant: it is a valid name"));
-    let flow = request.spec().flow().unwrap_or_else(shared);
-    if by.is_moderation {
-        flow.with(Priority::Moderation)
-    } else {
-        flow
+    let flow = request.spec().flow().unwrap_or_else(|| shared_flow(request));
+    match by.is_urgent || is_removal_by_moderator(request) {
+        true => flow.with(Priority::Moderation),
+        false => flow,
     }
+}
+
+/// Each channel has its own queue, so that a crowd which catches up in one does not displace the reads of others.
+fn shared_flow(request: &Request) -> Flow {
+    const VALID: &str = "invariant: it is a valid name";
+    let app = AppId::new(SHARED_WORK).expect(VALID);
+    match request {
+        Request::Channel { channel, .. } => {
+            Flow::group(&app, &GroupId::new(&channel.to_string()).expect(VALID))
+        }
+        _ => Flow::app(&app),
+    }
+}
+
+fn is_removal_by_moderator(request: &Request) -> bool {
+    let Request::Shard {
+        request: ShardRequest::Change(change),
+        ..
+    } = request
+    else {
+        return false;
+    };
+    let (grant, needed) = match (&change.by, &change.change.said) {
+        (By::Member(grant), Change::Recall) => (grant, Permissions::RECALL_OTHERS),
+        (By::Member(grant), Change::Delete) => (grant, Permissions::DELETE),
+        _ => return false,
+    };
+    grant.read().is_ok_and(|claims| claims.permissions.has(needed))
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
     use throng_protocol::cluster::{
-        Anchor, Append, By, ChannelRequest, Direction, Grant, GroupRequest, MetaRequest, Qualities,
-        ShardRequest,
+        Anchor, Append, AppendChange, ChannelRequest, Direction, Grant, GroupRequest, MetaRequest, Qualities,
     };
     use throng_protocol::code::Code;
-    use throng_protocol::ids::{ChannelNumber, ClientMessageId, GroupId, Seq, UserId, UserNumber};
-    use throng_protocol::model::{GrantClaims, KeptQualities, Level, Permissions};
+    use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
+    use throng_protocol::model::{GrantClaims, KeptQualities, Level};
     use tokio::time::Instant;
 
     use super::*;
@@ -261,14 +293,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn polls_and_the_lookups_of_a_moderator_pass_a_full_window() {
+    async fn polls_and_the_requests_of_a_moderator_pass_a_full_window() {
         let (upstream, _tickets) = saturated().await;
+        let deletion = ShardRequest::Change(AppendChange {
+            channel: ChannelNumber(1),
+            by: By::Member(grant()),
+            client_message_id: ClientMessageId(1),
+            first_attempt_ms: 0,
+            target: Position::default(),
+            change: Change::Delete.into(),
+        });
         for (request, by) in [
+            (deletion.to(SHARD), Deadline::start()),
             (MetaRequest::Map.into(), Deadline::start()),
-            (
-                page(1, Some(grant())),
-                Deadline::fence().for_moderation().restart(),
-            ),
+            (page(1, Some(grant())), Deadline::fence().urgent().restart()),
         ] {
             assert!(upstream.admit(Some(SHARD), NODE, &request, by).await.is_ok());
         }

@@ -29,7 +29,7 @@ pub const LOW_PRIORITY_BACKLOG_MAX: usize = 128;
 const RESERVE_SHARES: usize = 4;
 
 /// How a request is treated under load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Shed first.
     Low,
@@ -68,6 +68,10 @@ impl Flow {
     /// The app that the request is charged to.
     pub fn owner(&self) -> &AppId {
         &self.app
+    }
+
+    pub fn priority(&self) -> Priority {
+        self.priority
     }
 
     /// Sets the priority.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use throng_protocol::fair::{Bounds, Flow, Shed, Slot};
+use throng_protocol::fair::{Bounds, Flow, Priority, Shed, Slot};
 use throng_protocol::ids::AppId;
 use tokio::time::Instant;
 
@@ -54,8 +54,8 @@ pub struct AdaptiveGate {
 #[derive(Debug)]
 struct State {
     window: Window,
-    /// The apps with refused requests that are yet to return.
-    pacers: BTreeMap<AppId, RetryPacer>,
+    /// The apps with refused requests that are yet to return. A flood does not delay the retries of a higher priority.
+    pacers: BTreeMap<(AppId, Priority), RetryPacer>,
     shedding_until: Instant,
     /// The capacity and the backlog of `gate`.
     size: (usize, usize),
@@ -112,12 +112,15 @@ impl AdaptiveGate {
     pub fn retry_after(&self, flow: &Flow, cost: usize) -> Duration {
         let (now, mut state) = (Instant::now(), self.state.lock());
         let rate = state.window.throughput();
-        if !state.pacers.contains_key(flow.owner()) {
+        let key = (flow.owner().clone(), flow.priority());
+        if !state.pacers.contains_key(&key) {
             state.pacers.retain(|_, pacer| pacer.backlog(rate, now) > 0.0);
         }
-        state.shedding_until = now + SHEDDING_PERIOD;
-        self.resize(&mut state, now);
-        let pacer = state.pacers.entry(flow.owner().clone()).or_default();
+        if flow.priority() != Priority::Low {
+            state.shedding_until = now + SHEDDING_PERIOD;
+            self.resize(&mut state, now);
+        }
+        let pacer = state.pacers.entry(key).or_default();
         pacer.refuse(cost, rate, now)
     }
 

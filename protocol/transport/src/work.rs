@@ -95,7 +95,7 @@ pub fn report(feedback: Feedback) {
     let _ = CURRENT.try_with(|request| request.feedback.set(feedback));
 }
 
-/// Waits for a service outside the cluster. The caller does not count this time as queuing delay.
+/// Waits for another shard, or a service outside the cluster. The caller does not count this time as queuing delay.
 pub async fn external<T>(wait: impl Future<Output = T>) -> T {
     let _timer = ExternalWait(Instant::now());
     wait.await

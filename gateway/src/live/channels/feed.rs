@@ -184,7 +184,7 @@ impl Feed {
             if channel.source().is_some_and(led) {
                 return None;
             }
-            let by = Deadline::start();
+            let by = Deadline::start().urgent();
             let newest = upstream.page(info, PageQuery::newest(), by);
             match newest.await {
                 Ok(page) => Some(page),
@@ -212,7 +212,7 @@ impl Feed {
         let read = self
             .channels
             .upstream
-            .page(self.channel.info(), ask, Deadline::start());
+            .page(self.channel.info(), ask, Deadline::start().urgent());
         match read.await {
             Ok(page) => {
                 // The page is unusable until the feed has delivered all fences that its shard knew, so wait briefly for them.

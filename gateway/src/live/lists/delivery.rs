@@ -280,7 +280,7 @@ impl Lists {
             .collect();
         let request = GroupRequest::Departed { users }.of(app, group);
         let key = PlacementKey::Group(app, group);
-        match self.upstream.call_key(key, &request, by).await {
+        match self.upstream.call_key(key, &request, by.urgent()).await {
             Ok(Reply::Departed(users)) => Some(users.into_iter().collect()),
             result => {
                 tracing::debug!(%group, ?result, "cannot verify the followers of a group");
