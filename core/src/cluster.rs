@@ -274,6 +274,7 @@ impl Cluster {
             node: self.id(),
             shards,
             snapshot: self.shards.raft().snapshot_progress(),
+            recently_shed: self.counters().overloads.recent(),
         }
     }
 

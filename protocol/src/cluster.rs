@@ -460,6 +460,31 @@ pub struct NodeStatus {
     /// The snapshot that it is receiving.
     #[serde(with = "encoding::Since::<3>")]
     pub snapshot: Option<SnapshotProgress>,
+    #[doc(hidden)]
+    #[serde(with = "encoding::Since::<5>")]
+    pub recently_shed: Vec<RecentlyShed>,
+}
+
+/// The requests of one app that a queue has refused in the last seconds. The texts are the labels of the metric.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct RecentlyShed {
+    pub queue: String,
+    /// The core node or shard that the queue serves; empty if the process has only one such queue.
+    pub target: String,
+    /// Empty for the sum of all apps that are unknown or not named.
+    pub app: String,
+    pub count: u32,
+}
+
+impl RecentlyShed {
+    pub fn labels(&self) -> [(&str, &str); 3] {
+        [
+            ("queue", &self.queue),
+            ("target", &self.target),
+            ("app", &self.app),
+        ]
+    }
 }
 
 /// The progress of an incoming snapshot.

@@ -15,14 +15,14 @@ impl Collector for OverloadMetrics {
         let name = "throng_gateway_shed_requests";
         let help = "Refusals under overload, by queue.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-        for (labels, count) in self.0.totals() {
-            ConstCounter::new(count).encode(family.encode_family(&labels)?)?;
+        for (queue, count) in self.0.totals() {
+            ConstCounter::new(count).encode(family.encode_family(&[("queue", queue)])?)?;
         }
         let name = "throng_gateway_recently_shed_requests";
         let help = "Refusals under overload in the last 10 seconds, by queue, target and app.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, count) in self.0.recent() {
-            ConstGauge::new(count).encode(family.encode_family(&labels)?)?;
+        for shed in self.0.recent() {
+            ConstGauge::new(shed.count).encode(family.encode_family(&shed.labels())?)?;
         }
         Ok(())
     }

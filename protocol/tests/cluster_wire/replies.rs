@@ -11,6 +11,15 @@ use throng_protocol::rate_limit::Subject;
 use super::sample::Samples;
 use super::values::*;
 
+fn shed() -> RecentlyShed {
+    RecentlyShed {
+        queue: "commit".to_owned(),
+        target: "shard 101".to_owned(),
+        app: "app".to_owned(),
+        count: 300,
+    }
+}
+
 fn overloaded() -> Refusal {
     Refusal::Overloaded {
         text: "busy".to_owned(),
@@ -203,6 +212,7 @@ fn node() -> Vec<Reply> {
         Reply::Status(NodeStatus {
             node: NodeId(1),
             shards: vec![shard],
+            recently_shed: vec![shed()],
             snapshot: Some(SnapshotProgress {
                 shard: SHARD,
                 from: NodeId(2),

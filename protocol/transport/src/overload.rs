@@ -1,12 +1,14 @@
 //! Counts the work that a process sheds, by queue and app, in a sliding window.
 //!
-//! Edges and core nodes export the counts as metrics, from which `throng ctl status` and the alerts report an overload.
+//! Edges and core nodes export the counts as metrics for the alerts. `throng ctl status` reads those of edges, and gets a core
+//! node's counts with its status.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use throng_protocol::cluster::RecentlyShed;
 use throng_protocol::ids::{AppId, NodeId, ShardId};
 use tokio::time::Instant;
 
@@ -80,9 +82,6 @@ impl Queue {
     }
 }
 
-/// The labels and the value of a time series.
-pub type Series = (Vec<(&'static str, String)>, u64);
-
 /// The refusals of one process. Clones share their counts.
 #[derive(Debug, Clone, Default)]
 pub struct Overloads(Arc<Mutex<Counts>>);
@@ -130,36 +129,31 @@ impl Overloads {
     }
 
     /// All refusals since the start, by `queue`.
-    pub fn totals(&self) -> Vec<Series> {
-        let counts = self.0.lock();
-        let totals = counts.totals.iter();
-        totals
-            .map(|(queue, count)| (vec![("queue", (*queue).to_owned())], *count))
-            .collect()
+    pub fn totals(&self) -> BTreeMap<&'static str, u64> {
+        self.0.lock().totals.clone()
     }
 
     /// The refusals within [`WINDOW`], by `queue`, `target` and `app`. The apps with most refusals are named; the rest has an empty `app`.
-    pub fn recent(&self) -> Vec<Series> {
+    pub fn recent(&self) -> Vec<RecentlyShed> {
         let mut series = Vec::new();
         for (queue, mut rest) in self.merged() {
-            let labels = |app| {
-                vec![
-                    ("queue", queue.name().to_owned()),
-                    ("target", queue.target()),
-                    ("app", app),
-                ]
+            let shed = |app: &str, count: u64| RecentlyShed {
+                queue: queue.name().to_owned(),
+                target: queue.target(),
+                app: app.to_owned(),
+                count: u32::try_from(count).unwrap_or(u32::MAX),
             };
             for _ in 0..NAMED_APPS_MAX {
                 let top = rest.by_app.iter().max_by_key(|(_, count)| **count);
                 let Some((app, count)) = top.map(|(app, count)| (app.clone(), *count)) else {
                     break;
                 };
-                series.push((labels(app.as_str().to_owned()), count));
+                series.push(shed(app.as_str(), count));
                 rest.by_app.remove(&app);
                 rest.all -= count;
             }
             if rest.all > 0 {
-                series.push((labels(String::new()), rest.all));
+                series.push(shed("", rest.all));
             }
         }
         series
@@ -197,14 +191,8 @@ mod tests {
         }
         let recent = overloads.recent();
         let labels = [("queue", "lane"), ("target", "core-2"), ("app", "news")];
-        assert_eq!(
-            recent[0],
-            (
-                labels.map(|(name, value)| (name, value.to_owned())).to_vec(),
-                4_000
-            )
-        );
-        let counts: Vec<u64> = recent.iter().map(|(_, count)| *count).collect();
+        assert_eq!(recent[0].labels(), labels);
+        let counts: Vec<u32> = recent.iter().map(|shed| shed.count).collect();
         assert_eq!(counts, [4_000, 10, 10, 1_980]);
         let sizes: Vec<usize> = overloads
             .0
@@ -217,6 +205,6 @@ mod tests {
 
         tokio::time::advance(WINDOW).await;
         assert!(overloads.recent().is_empty());
-        assert_eq!(overloads.totals()[0].1, 18_000);
+        assert_eq!(overloads.totals()["lane"], 18_000);
     }
 }

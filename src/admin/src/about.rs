@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use throng_protocol::cluster::RecentlyShed;
 use throng_transport::Lifetime;
 
 use crate::when;
@@ -30,16 +31,6 @@ pub struct About {
     pub certificates: Vec<Certificate>,
     #[doc(hidden)]
     pub recently_shed: Vec<RecentlyShed>,
-}
-
-/// One series of [`Overloads::recent`](throng_transport::overload::Overloads::recent).
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
-pub struct RecentlyShed {
-    pub queue: String,
-    pub target: Option<String>,
-    pub app: Option<String>,
-    pub count: u32,
 }
 
 /// A certificate in use.
@@ -72,11 +63,11 @@ impl About {
             })
         };
         let shed = |series: &Series<'_>| {
-            let label = |name: &str| series.labels.get(name).filter(|value| !value.is_empty()).cloned();
+            let label = |name: &str| series.labels.get(name).cloned();
             Some(RecentlyShed {
                 queue: label("queue")?,
-                target: label("target"),
-                app: label("app"),
+                target: label("target")?,
+                app: label("app")?,
                 count: series.value.parse().ok()?,
             })
         };

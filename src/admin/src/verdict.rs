@@ -486,6 +486,7 @@ mod tests {
                 node: NodeId(1),
                 shards: (0..4).map(shard).collect(),
                 snapshot: None,
+                recently_shed: Vec::new(),
             }
         };
         let core = |(place, leader): (usize, Option<u64>)| Core {

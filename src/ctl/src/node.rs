@@ -505,6 +505,7 @@ mod tests {
             node: NodeId(4),
             shards: vec![replica(None), replica(Some(ShardStatus::waiting("no vote yet")))],
             snapshot: Some(snapshot),
+            recently_shed: Vec::new(),
         });
         assert_eq!(
             refill.text(),

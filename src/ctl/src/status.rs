@@ -171,7 +171,7 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         .into_iter()
         .chain(model.warnings());
     let mut verdict = seen.verdict();
-    let overloads = overload::find(processes(seen));
+    let overloads = overloads(seen);
     if !overloads.is_empty() && verdict.serves.unwrap_or(verdict.problems.is_empty()) {
         "the cluster is overloaded, and refuses some requests:".clone_into(&mut verdict.text);
     }
@@ -221,10 +221,17 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
     }
 }
 
-/// The core nodes and edges, by name.
-fn processes(seen: &Seen) -> impl Iterator<Item = (&String, &About)> + Clone {
-    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
-    cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)))
+/// A core node reports its refusals with its status too, so it needs no reachable `observe` address.
+fn overloads(seen: &Seen) -> Vec<Overload> {
+    let cores = seen.cores.iter().map(|core| match &core.status {
+        Some(status) => (&core.name, &status.recently_shed),
+        None => (&core.name, &core.about.recently_shed),
+    });
+    let edges = seen
+        .edges
+        .iter()
+        .map(|edge| (&edge.name, &edge.about.recently_shed));
+    overload::find(cores.chain(edges))
 }
 
 fn node_line(core: &Core, seen: &Seen, model: &Model) -> NodeLine {
@@ -311,7 +318,8 @@ fn text(seen: &Seen, model: &Model, status: &Status, is_recovered: bool, shards:
 
 /// The build of the nodes, or the nodes of each build, if any of them reports one.
 fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
-    let all = processes(seen);
+    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
+    let all = cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)));
     let is_complete = all.clone().all(|(_, about)| about.heard);
     let mut builds: BTreeMap<Option<String>, Vec<&str>> = BTreeMap::new();
     for (name, about) in all.filter(|(_, about)| about.heard) {

@@ -230,6 +230,7 @@ mod tests {
                     node,
                     shards: held.map(replica).collect(),
                     snapshot: None,
+                    recently_shed: Vec::new(),
                 }),
                 untrusted: None,
                 stranger: None,

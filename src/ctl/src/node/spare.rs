@@ -105,6 +105,7 @@ mod tests {
                 node,
                 shards,
                 snapshot: None,
+                recently_shed: Vec::new(),
             }),
             untrusted: None,
             stranger: None,

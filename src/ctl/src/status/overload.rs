@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use throng_admin::about::{About, RecentlyShed};
+use throng_protocol::cluster::RecentlyShed;
 use throng_protocol::sort;
 use throng_transport::overload::WINDOW;
 
@@ -29,24 +29,26 @@ pub(super) struct Overload {
 }
 
 /// The overloads of the named processes, worst first.
-pub(super) fn find<'a>(processes: impl Iterator<Item = (&'a String, &'a About)>) -> Vec<Overload> {
+pub(super) fn find<'a>(
+    processes: impl Iterator<Item = (&'a String, &'a Vec<RecentlyShed>)>,
+) -> Vec<Overload> {
     let mut overloads = Vec::new();
-    for (process, about) in processes {
+    for (process, recent) in processes {
         let mut queues = BTreeMap::<_, Vec<&RecentlyShed>>::new();
-        for shed in &about.recently_shed {
+        for shed in recent {
             queues.entry((&shed.queue, &shed.target)).or_default().push(shed);
         }
         for ((queue, target), series) in queues {
             let top = series
                 .iter()
-                .filter(|shed| shed.app.is_some())
+                .filter(|shed| !shed.app.is_empty())
                 .max_by_key(|shed| shed.count);
             overloads.push(Overload {
                 process: process.clone(),
                 queue: queue.clone(),
-                target: target.clone(),
+                target: (!target.is_empty()).then(|| target.clone()),
                 refused: series.iter().map(|shed| u64::from(shed.count)).sum(),
-                app: top.and_then(|shed| shed.app.clone()),
+                app: top.map(|shed| shed.app.clone()),
                 app_refused: top.map_or(0, |shed| shed.count.into()),
             });
         }
@@ -136,6 +138,8 @@ fn describe(queue: &str) -> (&str, &'static str) {
 
 #[cfg(test)]
 mod tests {
+    use throng_admin::about::About;
+
     use super::*;
 
     #[test]
@@ -151,7 +155,7 @@ throng_gateway_recently_shed_requests{queue="lane",target="core-2",app=""} 55
 "#,
         );
         let names = [1, 2, 3, 4, 5].map(|edge| format!("edge-{edge}"));
-        let overloads = find(names.iter().map(|name| (name, &about)));
+        let overloads = find(names.iter().map(|name| (name, &about.recently_shed)));
         assert_eq!(
             serde_json::to_string(&overloads[0]).unwrap(),
             r#"{"process":"edge-1","queue":"lane","target":"core-2","refused":100,"app":"news","app_refused":40}"#

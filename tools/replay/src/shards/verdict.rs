@@ -150,6 +150,7 @@ mod tests {
                 .map(replica)
                 .collect(),
             snapshot: None,
+            recently_shed: Vec::new(),
         };
         let mut nodes: Vec<NodeStatus> = map.nodes.iter().map(status).collect();
         change(&mut nodes);
