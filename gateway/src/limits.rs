@@ -229,7 +229,7 @@ pub(crate) const SEND_WINDOW_POLL: Duration = Duration::from_millis(500);
 /// The interval of checks for stalled readers: about the time in which a closed connection frees its buffers.
 pub(crate) const MEMORY_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The sweeps without progress after which a reader is stalled: several retransmissions on an intercontinental path.
+/// The sweeps that a write may wait before its reader counts as stalled: several retransmissions on an intercontinental path.
 pub(crate) const STALLED_SWEEPS: u32 = 3;
 
 /// How long a shortage of memory counts as recent: until its stalled readers have returned and caught up.
@@ -239,8 +239,11 @@ pub(crate) const SHORTAGE_HOLD: Duration = Duration::from_secs(120);
 /// memory that eviction has freed, and save few reads.
 pub(crate) const CACHED_CATCH_UP_SUBSCRIBERS: usize = 100;
 
-/// The retry delay of a history read while the memory budget is exhausted: one sweep.
-pub(crate) const MEMORY_RETRY_MS: u32 = 1_000;
+/// The retry delay of a history read while the memory budget is exhausted: about one sweep, with jitter.
+pub(crate) const MEMORY_RETRY_MS: std::ops::Range<u32> = 500..2_000;
+
+/// The refusals that a sweep records while new connections are refused: enough for `ctl status` to report an overload at once.
+pub(crate) const MEMORY_REFUSALS_PER_SWEEP: u64 = 10;
 
 /// How long one pass of a delivery round can wait and run before the edge counts as overloaded: two notice intervals.
 pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ use throng_transport::overload::{Overloads, Queue};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::limits::{SEND_WINDOW_CRITICAL, SEND_WINDOW_TIGHT, SHORTAGE_HOLD};
+use crate::limits::{MEMORY_REFUSALS_PER_SWEEP, SEND_WINDOW_CRITICAL, SEND_WINDOW_TIGHT, SHORTAGE_HOLD};
 use crate::metrics::{MemoryCounts, gauge};
 use window::Account;
 pub(crate) use window::SendWindow;
@@ -44,7 +44,7 @@ pub(crate) struct Memory {
     pub rings_full: Notify,
     /// Whether new connections are refused.
     pub refuses: watch::Sender<bool>,
-    /// The sessions that have been written to under pressure.
+    /// The sessions that have blocked, or have been written to under pressure.
     accounts: Mutex<Vec<Weak<Account>>>,
     last_shortage: Mutex<Option<Instant>>,
     metrics: MemoryCounts,
@@ -135,8 +135,11 @@ impl Memory {
         }
         self.record_shortage();
         // Stands for the connections that are refused until the next sweep.
-        self.overloads
-            .record_many(Queue::Memory, None, is_critical.into());
+        self.overloads.record_many(
+            Queue::Memory,
+            None,
+            MEMORY_REFUSALS_PER_SWEEP * u64::from(is_critical),
+        );
         let mut stalled: Vec<Arc<Account>> = self.accounts.lock().iter().filter_map(Weak::upgrade).collect();
         stalled.retain(|account| account.check_stalled() && is_critical);
         stalled.sort_by_cached_key(|account| Reverse(account.bytes()));

@@ -3,13 +3,13 @@
 //! A transport drops a frame when the client has acknowledged it (QUIC) or the socket has taken it (WebSocket). A guard on the last frame
 //! of a write therefore reports when the whole write has left the send buffer.
 
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use throng_fanout::{footprint, guarded};
 use throng_protocol::code::Code;
-use throng_transport::Link;
+use throng_transport::{FrameWriter, Link, WriteError};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout;
 
@@ -32,24 +32,37 @@ pub(crate) struct SendWindow {
     link: Weak<dyn Link>,
     /// Frames written since the last charge. A lost update only delays a charge.
     handles: AtomicUsize,
-    /// Allocated under pressure.
+    /// Allocated on first use.
     account: OnceLock<Arc<Account>>,
 }
 
-/// The bytes that were written to a connection under pressure, and are still in its send buffer.
+/// The memory of a connection's writes that have blocked or were made under pressure, and have not left its send buffer.
 #[derive(Debug)]
 pub(super) struct Account {
     link: Weak<dyn Link>,
-    bytes: AtomicUsize,
-    /// Sweeps since a write last left the buffer.
-    sweeps: AtomicU32,
+    ledger: parking_lot::Mutex<Ledger>,
     released: Notify,
     /// Makes the connection's streams wait in FIFO order, so that a hot channel starves no other.
     turn: Mutex<()>,
 }
 
 /// One write's part of an [`Account`].
-struct Hold(Arc<Account>, usize);
+struct Hold {
+    account: Arc<Account>,
+    bytes: usize,
+    cohort: u64,
+}
+
+/// Bounds the age of the oldest write without a list of writes: a sweep closes a cohort of them, and later ones count until it has left.
+#[derive(Debug, Default)]
+struct Ledger {
+    bytes: usize,
+    /// The cohort of new writes.
+    cohort: u64,
+    /// The part of `bytes` in the previous cohort.
+    old_bytes: usize,
+    sweeps: u32,
+}
 
 impl SendWindow {
     pub fn new(memory: &Arc<Memory>, link: &Arc<dyn Link>) -> Self {
@@ -99,11 +112,7 @@ impl SendWindow {
             return self.handles.store(handles, Ordering::Relaxed);
         }
         self.handles.store(0, Ordering::Relaxed);
-        let hold = (!is_calm).then(|| {
-            let (account, bytes) = (self.account(), frames.iter().map(Bytes::len).sum());
-            account.bytes.fetch_add(bytes, Ordering::Relaxed);
-            Hold(Arc::clone(account), bytes)
-        });
+        let hold = (!is_calm).then(|| self.hold(frames));
         // The guard takes about as much as two handles.
         let charge = self.memory.used.charge(private + (handles + 2) * HANDLE_BYTES);
         if let Some(last) = frames.last_mut() {
@@ -111,12 +120,34 @@ impl SendWindow {
         }
     }
 
+    /// Writes frames. A write that blocks counts even without pressure, so that a later sweep finds a reader that has stalled before.
+    pub async fn write(&self, stream: &mut FrameWriter, frames: &mut [Bytes]) -> Result<(), WriteError> {
+        if stream.try_write(frames)? {
+            return Ok(());
+        }
+        let _hold = self.hold(frames);
+        stream.write(frames).await
+    }
+
+    fn hold(&self, frames: &[Bytes]) -> Hold {
+        let (account, bytes) = (
+            self.account(),
+            footprint(frames.len(), frames.iter().map(Bytes::len).sum()),
+        );
+        let mut ledger = account.ledger.lock();
+        ledger.bytes += bytes;
+        Hold {
+            account: Arc::clone(account),
+            bytes,
+            cohort: ledger.cohort,
+        }
+    }
+
     fn account(&self) -> &Arc<Account> {
         self.account.get_or_init(|| {
             let account = Arc::new(Account {
                 link: self.link.clone(),
-                bytes: AtomicUsize::new(0),
-                sweeps: AtomicU32::new(0),
+                ledger: parking_lot::Mutex::default(),
                 released: Notify::new(),
                 turn: Mutex::new(()),
             });
@@ -128,12 +159,17 @@ impl SendWindow {
 
 impl Account {
     pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
+        self.ledger.lock().bytes
     }
 
-    /// Counts a sweep, and returns whether the client has received none of its writes for [`STALLED_SWEEPS`].
+    /// Counts a sweep, and returns whether a write has waited for [`STALLED_SWEEPS`], whatever the progress of other streams.
     pub fn check_stalled(&self) -> bool {
-        self.bytes() > 0 && self.sweeps.fetch_add(1, Ordering::Relaxed) >= STALLED_SWEEPS
+        let ledger = &mut *self.ledger.lock();
+        ledger.sweeps += 1;
+        if ledger.old_bytes == 0 {
+            (ledger.cohort, ledger.old_bytes, ledger.sweeps) = (ledger.cohort + 1, ledger.bytes, 0);
+        }
+        ledger.sweeps >= STALLED_SWEEPS
     }
 
     /// Closes the connection, and returns whether it was open. The client resumes at its positions.
@@ -153,9 +189,12 @@ impl Account {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        let Self(account, bytes) = self;
-        account.bytes.fetch_sub(*bytes, Ordering::Relaxed);
-        account.sweeps.store(0, Ordering::Relaxed);
-        account.released.notify_one();
+        let mut ledger = self.account.ledger.lock();
+        ledger.bytes -= self.bytes;
+        if self.cohort < ledger.cohort {
+            ledger.old_bytes -= self.bytes;
+        }
+        drop(ledger);
+        self.account.released.notify_one();
     }
 }

@@ -19,6 +19,7 @@ use throng_protocol::limits::{
 use throng_protocol::message::annotated_inbox::InboxNews;
 use throng_protocol::message::{Done, ListChanged, Message, Service, Welcome};
 use throng_protocol::session::server::{Reason, ServerEvent, ServerRequest, ServerSession};
+use throng_transport::overload::Queue;
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
@@ -503,10 +504,16 @@ impl Connection {
         let is_refused = matches!(request, ServerRequest::History(_) | ServerRequest::Sync(_))
             && self.context.live.channels.memory.pressure() == Pressure::Full;
         if is_refused {
+            let app = self.requests.as_ref().map(|requests| &requests.member.who.app);
+            self.context.metrics.overloads.record(Queue::Memory, app);
             let text = "the edge is short of memory; retry after the given delay";
             self.context.metrics.refused(Code::Overloaded);
-            self.session
-                .error(request.request(), Code::Overloaded, text, MEMORY_RETRY_MS);
+            self.session.error(
+                request.request(),
+                Code::Overloaded,
+                text,
+                rand::random_range(MEMORY_RETRY_MS),
+            );
         }
         is_refused
     }

@@ -180,7 +180,7 @@ impl Egress {
         loop {
             let written = async {
                 let stream = opened(&mut stream, &*self.link, STREAM_LIVE, 0).await?;
-                stream.write(&mut frames).await
+                self.window.write(stream, &mut frames).await
             };
             if let Err(error) = written.await {
                 return self.fail(&error);
@@ -254,7 +254,7 @@ impl Egress {
                     self.window.charge_private(&mut frames);
                     let written = async {
                         let stream = opened(&mut stream, &*self.link, STREAM_BULK, BULK_PRIORITY).await?;
-                        stream.write(&mut frames).await
+                        self.window.write(stream, &mut frames).await
                     };
                     if let Err(error) = written.await {
                         return self.fail(&error);
