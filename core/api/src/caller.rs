@@ -45,10 +45,16 @@ impl Credential {
     pub fn check<'a>(&'a self, api: &'a Api) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
             let Self(key) = self;
-            let known = api.keys.get(key.app(), Instant::now());
-            let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
+            let (app, arrived) = (key.app(), Instant::now());
+            let known = match api.keys.get(app, arrived) {
+                Some(keys) => keys,
+                None => {
+                    let flight = api.keys.flight(app, arrived);
+                    flight.get_or_init(|| fetch_keys(api, app)).await.clone()?
+                }
+            };
             // An unknown app and a wrong key get the same error.
-            if !is_known && !key.is_among(&fetch_keys(api, key.app(), known.is_some()).await?) {
+            if !key.is_among(&known) && !key.is_among(&refresh_keys(api, app, arrived).await?) {
                 return Err(ApiError::unauthorized("the API key is unknown or revoked"));
             }
             Ok(())
@@ -68,18 +74,21 @@ fn bearer_key(headers: &HeaderMap) -> Result<Key, ApiError> {
         .ok_or_else(|| ApiError::unauthorized("expected the header `Authorization: Bearer KEY`"))
 }
 
-/// Reads an app's keys from a quorum, unless a read that started after this call has already cached them. `is_refresh` means that the
-/// cached keys lack the caller's key, which may have just been created; such reads run one at a time.
-async fn fetch_keys(api: &Api, app: &AppId, is_refresh: bool) -> Result<Vec<ApiKey>, ApiError> {
-    let arrived = Instant::now();
-    // Single flight: the requests of an app that queue behind this lock share the next quorum read.
-    let _refresh = match is_refresh {
-        true => Some(api.keys.lock_refresh().await),
-        false => None,
-    };
+/// An app's keys from a read that started after the call arrived, because its key may have just been created.
+async fn refresh_keys(api: &Api, app: &AppId, arrived: Instant) -> Result<Vec<ApiKey>, ApiError> {
     if let Some(keys) = api.keys.since(app, arrived) {
         return Ok(keys);
     }
+    // Single flight: the requests of an app that queue behind this lock share the next quorum read.
+    let _refresh = api.keys.lock_refresh().await;
+    match api.keys.since(app, arrived) {
+        Some(keys) => Ok(keys),
+        None => fetch_keys(api, app).await,
+    }
+}
+
+/// Reads an app's keys from a quorum, and caches them.
+async fn fetch_keys(api: &Api, app: &AppId) -> Result<Vec<ApiKey>, ApiError> {
     // Taken before the query, so that the TTL also bounds a revocation that happens during it.
     let queried = Instant::now();
     match api

@@ -4,11 +4,15 @@
 //! cache.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::ApiKey;
 use throng_protocol::ids::AppId;
+use tokio::sync::OnceCell;
+
+use crate::error::ApiError;
 
 /// The TTL of a cache entry.
 pub const TTL: Duration = Duration::from_secs(1);
@@ -16,10 +20,14 @@ pub const TTL: Duration = Duration::from_secs(1);
 /// Maximum number of cached apps; the cache is cleared when it overflows.
 const APPS_MAX: usize = 1_024;
 
+/// A query that concurrent calls share.
+type Flight = Arc<OnceCell<Result<Vec<ApiKey>, ApiError>>>;
+
 /// Cached keys per app, with the time of their query.
 #[derive(Debug, Default)]
 pub struct KnownKeys {
     apps: Mutex<HashMap<AppId, (Instant, Vec<ApiKey>)>>,
+    flights: Mutex<HashMap<AppId, (Instant, Flight)>>,
     refresh: tokio::sync::Mutex<()>,
 }
 
@@ -36,6 +44,20 @@ impl KnownKeys {
         let known = self.apps.lock();
         let (at, keys) = known.get(app)?;
         (*at >= moment).then(|| keys.clone())
+    }
+
+    /// The app's unfinished query if it started within [`TTL`], or a new one. It precedes admission control, so a peak must not multiply it.
+    pub fn flight(&self, app: &AppId, now: Instant) -> Flight {
+        let mut flights = self.flights.lock();
+        flights.retain(|_, (at, flight)| {
+            Arc::strong_count(flight) > 1 && !flight.initialized() && now.saturating_duration_since(*at) < TTL
+        });
+        Arc::clone(
+            &flights
+                .entry(app.clone())
+                .or_insert_with(|| (now, Flight::default()))
+                .1,
+        )
     }
 
     /// Waits until no other refresh is in flight.
@@ -56,6 +78,15 @@ impl KnownKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn calls_share_a_query_only_while_it_is_recent_and_unfinished() {
+        let (known, app, now) = (KnownKeys::default(), AppId::new("app").unwrap(), Instant::now());
+        let [first, second, late] = [now, now, now + TTL].map(|at| known.flight(&app, at));
+        assert!(Arc::ptr_eq(&first, &second) && !Arc::ptr_eq(&first, &late));
+        late.set(Err(ApiError::too_slow())).unwrap();
+        assert!(!known.flight(&app, now + TTL).initialized());
+    }
 
     #[test]
     fn cached_keys_expire_and_the_cache_is_bounded() {
