@@ -20,8 +20,8 @@ pub const CALL_QUEUE: Bounds = Bounds {
     backlog: CALLS_MAX,
 };
 
-/// The longest wait in that queue. It outlasts an election.
-pub const CALL_QUEUE_WAIT: Duration = Duration::from_secs(2);
+/// The longest wait in that queue. A refusal costs a third of a call and frees a connection for the next one, so it comes late.
+pub const CALL_QUEUE_WAIT: Duration = Duration::from_secs(10);
 
 /// Maximum concurrent connections; further ones wait in the accept queue. Calls cannot occupy them all.
 pub const CONNECTIONS_MAX: usize = CALLS_MAX + 256;

@@ -48,6 +48,7 @@ impl Feedback {
 pub struct AdaptiveGate {
     gate: FairGate,
     bounds: Bounds,
+    shedding_period: Duration,
     state: Mutex<State>,
 }
 
@@ -75,19 +76,25 @@ pub struct Ticket {
 }
 
 impl AdaptiveGate {
-    /// The capacity of `bounds` is the largest window.
+    /// For requests that cost the resource even if they are refused: they always wait for their whole time, as backpressure. The capacity
+    /// of `bounds` is the largest window.
     pub fn new(bounds: Bounds) -> Arc<Self> {
-        Self::at_distance(bounds, Duration::ZERO)
+        Self::with(bounds, Duration::ZERO, Duration::ZERO)
     }
 
-    /// Like [`Self::new`], with a first estimate of the latency without load.
+    /// For a remote resource, whose excess is refused early. `round_trip` is a first estimate of the latency without load.
     pub fn at_distance(bounds: Bounds, round_trip: Duration) -> Arc<Self> {
+        Self::with(bounds, round_trip, SHEDDING_PERIOD)
+    }
+
+    fn with(bounds: Bounds, round_trip: Duration, shedding_period: Duration) -> Arc<Self> {
         let now = Instant::now();
         let window = Window::new(bounds.capacity, round_trip, now);
         let capacity = window.limit();
         Arc::new(Self {
             gate: FairGate::new(Bounds { capacity, ..bounds }),
             bounds,
+            shedding_period,
             state: Mutex::new(State {
                 window,
                 pacers: BTreeMap::new(),
@@ -117,7 +124,7 @@ impl AdaptiveGate {
             state.pacers.retain(|_, pacer| pacer.backlog(rate, now) > 0.0);
         }
         if flow.priority() != Priority::Low {
-            state.shedding_until = now + SHEDDING_PERIOD;
+            state.shedding_until = now + self.shedding_period;
             self.resize(&mut state, now);
         }
         let pacer = state.pacers.entry(key).or_default();

@@ -14,8 +14,11 @@ const QUEUE_DELAY: Duration = Duration::from_millis(250);
 /// The highest target latency: below the time after which an edge looks for another leader.
 const TARGET_MAX: Duration = Duration::from_millis(750);
 
-/// The window without recent measurements.
-const INITIAL: usize = 256;
+/// The window without recent measurements. It is small, because all senders fill it at once when a peak begins.
+const INITIAL: usize = 64;
+
+/// Added to it for each millisecond of distance, which makes growth slow.
+const INITIAL_PER_MS: f64 = 2.0;
 
 /// The smallest window, and the additive increase per round.
 const STEP: usize = 8;
@@ -33,12 +36,13 @@ const VALIDITY: Duration = Duration::from_secs(5);
 pub(super) struct Window {
     limit: usize,
     limit_max: usize,
+    initial: usize,
     in_flight: usize,
     baseline: Duration,
     round: Round,
     /// The load and the latency of the round at which the latency stopped rising above the target.
     first_miss: Option<(f64, Duration)>,
-    /// When half of the window was last in use.
+    /// When a quarter of the window was last in use.
     used: Instant,
 }
 
@@ -55,8 +59,10 @@ struct Round {
 
 impl Window {
     pub fn new(limit_max: usize, baseline: Duration, now: Instant) -> Self {
+        let initial = INITIAL + (baseline.as_secs_f64() * 1e3 * INITIAL_PER_MS) as usize;
         Self {
-            limit: INITIAL.min(limit_max),
+            limit: initial.min(limit_max),
+            initial,
             limit_max,
             in_flight: 0,
             baseline,
@@ -83,10 +89,10 @@ impl Window {
     pub fn admit(&mut self, cost: usize, now: Instant) -> usize {
         let ahead = self.in_flight;
         self.in_flight += cost;
-        if 2 * ahead >= self.limit {
+        if 4 * ahead >= self.limit {
             self.used = now;
         } else if now - self.used > VALIDITY {
-            self.limit = INITIAL.max(2 * ahead).min(self.limit_max);
+            self.limit = self.initial.max(2 * ahead).min(self.limit_max);
             self.used = now;
         }
         ahead
