@@ -11,6 +11,7 @@ mod grant_lifetime;
 mod identity;
 mod leaders;
 mod link_stats;
+mod list_window;
 mod map;
 mod outages;
 mod probes;
@@ -22,8 +23,8 @@ mod unresponsive;
 pub(crate) use leaders::tests::upstream as test_upstream;
 
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU16, AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rand::Rng;
 use throng_protocol::cluster::{
@@ -34,7 +35,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Seq, ShardId};
 use throng_protocol::limits::GRANT_LIFETIME_DEFAULT_S;
 use throng_protocol::placement::{ClusterMap, PlacementKey};
-use throng_transport::{ClusterConnection, ClusterPool};
+use throng_transport::{AdaptiveGate, ClusterConnection, ClusterPool};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep, timeout_at};
 
@@ -144,6 +145,7 @@ pub(crate) struct Upstream {
     leaders: Leaders,
     probes: Probes,
     queues: LaneQueues,
+    list_window: OnceLock<Arc<AdaptiveGate>>,
     reach: Readiness,
     outages: Outages,
     /// The cluster version; 0 until a core node has reported it.
@@ -199,6 +201,7 @@ impl Upstream {
             leaders: Leaders::default(),
             probes: Probes::default(),
             queues: LaneQueues::default(),
+            list_window: OnceLock::new(),
             reach: Readiness::default(),
             outages: Outages::default(),
             level: AtomicU16::new(0),

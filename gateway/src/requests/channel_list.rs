@@ -84,11 +84,12 @@ impl Requests {
         };
         let by = self.admit_list(&read, by).await?;
         loop {
-            let list = match is_general {
-                true => self.list(&read, is_live, by).await,
-                false => self.named_rows(&read, by).await,
-            };
-            match list {
+            let (upstream, app) = (&self.context.upstream, &self.member.who.app);
+            let list = upstream.in_list_window(app, by, |by| match is_general {
+                true => Box::pin(self.list(&read, is_live, by)),
+                false => Box::pin(self.named_rows(&read, by)),
+            });
+            match list.await {
                 Ok(list) => return Ok(Message::from(list).into()),
                 Err(refused) => self.retry_if_stale(refused, by).await?,
             }

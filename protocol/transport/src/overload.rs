@@ -35,6 +35,8 @@ pub enum Queue {
     CacheFill,
     /// An edge's revalidations of cached pages.
     Revalidation,
+    /// An edge's reads of conversation lists.
+    Lists,
     /// An edge's new connections.
     Handshake,
     /// An edge's memory budget.
@@ -60,6 +62,7 @@ impl Queue {
             Self::CatchUp => "catch_up",
             Self::CacheFill => "cache_fill",
             Self::Revalidation => "revalidation",
+            Self::Lists => "lists",
             Self::Handshake => "handshake",
             Self::Memory => "memory",
             Self::Requests => "requests",

@@ -114,6 +114,10 @@ fn describe(queue: &str) -> (&str, &'static str) {
             "the history cache",
             "check the core nodes' CPU and disks, and the links to them",
         ),
+        "lists" => (
+            "the queue of conversation lists",
+            "check the core nodes' CPU and disks, and the links to them",
+        ),
         "handshake" => (
             "the handshake queue",
             "add workers or an edge; do not restart this one, which would add its clients to the queue",
