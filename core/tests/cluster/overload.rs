@@ -122,4 +122,8 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
     assert!(shed > 2, "the backlog is refused after its wait");
     let series = r#"throng_core_shed_requests_total{queue="commit"}"#;
     assert_eq!(metric(observed, series).await, shed);
+    let recent = cluster.node(leader).status().recently_shed;
+    let commits = recent.iter().find(|shed| shed.queue == "commit").unwrap();
+    assert_eq!(commits.target, format!("shard {}", hall.shard));
+    assert_eq!(commits.app, crate::support::app().as_str());
 }
