@@ -62,20 +62,30 @@ impl Admission {
 #[derive(Debug)]
 pub struct Call {
     admission: Arc<Admission>,
-    share: OnceLock<(Class, Flow)>,
+    share: OnceLock<(Class, Flow, Owners)>,
+    excess: OnceLock<Excess>,
     ticket: Mutex<Option<Ticket>>,
 }
+
+/// Marks the response to a call that found no room in the queue. The listener delays it as backpressure: a prompt refusal frees the
+/// connection for the next call, and refusals alone can take all CPU time.
+#[derive(Debug, Clone, Copy)]
+pub struct Excess;
 
 /// The middleware that keeps a [`Call`] until its response.
 pub async fn track(State(admission): State<Arc<Admission>>, mut request: Request, next: Next) -> Response {
     let call = Arc::new(Call {
         admission,
         share: OnceLock::new(),
+        excess: OnceLock::new(),
         ticket: Mutex::default(),
     });
     request.extensions_mut().insert(Arc::clone(&call));
     let run = async { (next.run(request).await, FEEDBACK.with(Cell::get)) };
-    let (response, feedback) = FEEDBACK.scope(Cell::new(Feedback::SERVED), run).await;
+    let (mut response, feedback) = FEEDBACK.scope(Cell::new(Feedback::SERVED), run).await;
+    if let Some(excess) = call.excess.get() {
+        response.extensions_mut().insert(*excess);
+    }
     if let Some(ticket) = call.ticket.lock().take() {
         ticket.finish(match response.extensions().get::<Code>() {
             Some(Code::Overloaded) => Feedback::Congested,
@@ -87,26 +97,36 @@ pub async fn track(State(admission): State<Arc<Admission>>, mut request: Request
 }
 
 impl Call {
-    /// Counts the call against the share of its app and class.
+    /// Counts the call against the shares of its class, app and group.
     pub fn take_share(&self, class: Class, app: &AppId, group: Option<&GroupId>) -> Result<(), ApiError> {
-        if self.share.get().is_none() && !self.admission.shares.lock().take(class, app) {
-            let text = "the app has too many calls of this kind in flight on this node".to_owned();
-            let delay = Duration::from_secs(RETRY_AFTER_S).mul_f64(1.0 + rand::random::<f64>());
-            return Err(self.admission.refuse(app, text, delay));
-        }
         let flow = group.map_or_else(|| Flow::app(app), |group| Flow::group(app, group));
         let flow = match class {
             Class::Moderation => flow.with(Priority::Moderation),
             Class::Cleanup => Flow::app(app).with(Priority::Moderation),
             _ => flow,
         };
-        self.share.get_or_init(|| (class, flow));
+        let owners = [
+            (class, None, None),
+            (class, Some(app.clone()), None),
+            (class, Some(app.clone()), Some(group.cloned())),
+        ];
+        if self.share.get().is_none() && !self.admission.shares.lock().take(&owners) {
+            let delay = if class.is_queued() {
+                self.excess.get_or_init(|| Excess);
+                self.admission.gate.retry_after(&flow, 1)
+            } else {
+                Duration::from_secs(RETRY_AFTER_S).mul_f64(1.0 + rand::random::<f64>())
+            };
+            let text = "the app has too many calls of this kind in flight on this node".to_owned();
+            return Err(self.admission.refuse(app, text, delay));
+        }
+        self.share.get_or_init(|| (class, flow, owners));
         Ok(())
     }
 
     /// Waits for the call's turn. Its body must have arrived, or a slow sender would look like a slow cluster.
     pub async fn await_turn(&self) -> Result<(), ApiError> {
-        let Some((Class::Ordinary | Class::Moderation | Class::Cleanup, flow)) = self.share.get() else {
+        let Some((_, flow, _)) = self.share.get().filter(|(class, ..)| class.is_queued()) else {
             return Ok(());
         };
         let gate = &self.admission.gate;
@@ -125,13 +145,13 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        if let Some((class, flow)) = self.share.get() {
-            self.admission.shares.lock().release(*class, flow.owner());
+        if let Some((.., owners)) = self.share.get() {
+            self.admission.shares.lock().release(owners);
         }
     }
 }
 
-/// The calls that become slow together. Only the latency of the first three classes is a measure of the cluster's load.
+/// The calls that become slow together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Class {
     Ordinary,
@@ -148,6 +168,11 @@ pub enum Class {
 }
 
 impl Class {
+    /// Whether its calls pass the concurrency limit. The latency of the others is no measure of the cluster's load.
+    fn is_queued(self) -> bool {
+        matches!(self, Self::Ordinary | Self::Moderation | Self::Cleanup)
+    }
+
     pub fn of(method: &Method, route: &str) -> Self {
         match route {
             "/v1/groups/{group}/channels/{channel}/uploads/{id}"
@@ -167,33 +192,40 @@ impl Class {
     }
 }
 
+/// A class, one app within it, or one group of that app. The calls outside any group count as one group.
+type Owner = (Class, Option<AppId>, Option<Option<GroupId>>);
+
+/// The owners of one call, in that order.
+type Owners = [Owner; 3];
+
 #[derive(Debug, Default)]
 struct Shares {
     taken: usize,
-    /// The calls of each app in a class, and under `None` of the whole class. No count is 0.
-    owners: HashMap<(Class, Option<AppId>), usize>,
+    /// No count is 0.
+    calls: HashMap<Owner, usize>,
 }
 
 impl Shares {
-    /// One app gets up to half of all calls for a class, and all apps together two thirds.
-    fn take(&mut self, class: Class, app: &AppId) -> bool {
-        let keys = [(class, None), (class, Some(app.clone()))];
-        let owned: usize = keys.iter().filter_map(|key| self.owners.get(key)).sum();
-        if self.taken + owned / 2 >= CALLS_MAX {
+    /// Within a class, one group gets up to half of all calls, one app four sevenths, and all apps together two thirds.
+    fn take(&mut self, owners: &Owners) -> bool {
+        let [class, app, group] = owners
+            .each_ref()
+            .map(|owner| self.calls.get(owner).copied().unwrap_or(0));
+        if self.taken + (2 * class + app + group) / 4 >= CALLS_MAX {
             return false;
         }
         self.taken += 1;
-        for key in keys {
-            *self.owners.entry(key).or_default() += 1;
+        for owner in owners {
+            *self.calls.entry(owner.clone()).or_default() += 1;
         }
         true
     }
 
-    fn release(&mut self, class: Class, app: &AppId) {
+    fn release(&mut self, owners: &Owners) {
         self.taken -= 1;
-        for key in [(class, None), (class, Some(app.clone()))] {
-            if let Some(count @ 2..) = self.owners.remove(&key) {
-                self.owners.insert(key, count - 1);
+        for owner in owners {
+            if let Some((owner, count @ 2..)) = self.calls.remove_entry(owner) {
+                self.calls.insert(owner, count - 1);
             }
         }
     }

@@ -10,7 +10,7 @@ pub const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// Read buffer per connection, which also bounds the request head. It fills before authentication.
 pub const BUFFER_BYTES: usize = 32 * 1024;
 
-/// Maximum authenticated calls in flight. One app gets half of them for one class of calls.
+/// Maximum authenticated calls in flight. One group gets half of them for one class of calls.
 pub const CALLS_MAX: usize = 2_048;
 
 /// The largest adaptive limit of concurrent calls, and the queue before it. The reserve admits 16 calls of a group without a backlog.

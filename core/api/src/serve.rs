@@ -2,6 +2,7 @@
 //!
 //! Near the limit it suspends keep-alive, so that the pools of some back ends cannot lock out the others.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use futures_util::TryFutureExt as _;
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -25,11 +26,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::admission::Excess;
 use crate::body_drain::UnreadInput;
 use crate::error::ApiError;
 use crate::limits::{
-    BUFFER_BYTES, CONNECTIONS_MAX, CROWDING_CHECK_INTERVAL, EVENTS_WAIT_MAX, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
-    REQUEST_TIMEOUT, RETRY_AFTER_S, SHUTDOWN_GRACE, SPARE_CONNECTIONS_DIVISOR, WRITE_TIMEOUT,
+    BUFFER_BYTES, CALL_QUEUE_WAIT, CONNECTIONS_MAX, CROWDING_CHECK_INTERVAL, EVENTS_WAIT_MAX,
+    HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, REQUEST_TIMEOUT, RETRY_AFTER_S, SHUTDOWN_GRACE,
+    SPARE_CONNECTIONS_DIVISOR, WRITE_TIMEOUT,
 };
 use crate::timeout_stream::TimeoutStream;
 use crate::{Cluster, plain_http, router};
@@ -77,7 +80,7 @@ async fn run(limit: usize, port: TcpPort, cluster: Arc<dyn Cluster>, stop: Cance
     while let Some((handshake, slot)) = accept(&port, &slots, &stop).await {
         let (router, slots, stop) = (router.clone(), Arc::clone(&slots), stop.clone());
         connections.spawn(async move {
-            connection(handshake, router, &slots, stop).await;
+            connection(handshake, router, slots, stop).await;
             drop(slot);
         });
     }
@@ -125,7 +128,7 @@ async fn accept(
     }
 }
 
-async fn connection(handshake: TcpHandshake, router: Router, slots: &Slots, stop: CancellationToken) {
+async fn connection(handshake: TcpHandshake, router: Router, slots: Arc<Slots>, stop: CancellationToken) {
     let from = handshake.remote_address();
     let finished = tokio::select! {
         finished = timeout(HANDSHAKE_TIMEOUT, accept_tls(handshake)) => finished,
@@ -140,18 +143,26 @@ async fn connection(handshake: TcpHandshake, router: Router, slots: &Slots, stop
     };
     let router = TowerToHyperService::new(router);
     // A new connection gets time for its first request.
-    let busy_until = &Mutex::new(Instant::now() + HANDSHAKE_TIMEOUT);
+    let busy_until = Arc::new(Mutex::new(Instant::now() + HANDSHAKE_TIMEOUT));
+    let shared = (Arc::clone(&slots), Arc::clone(&busy_until));
     let service = service_fn(move |request: hyper::Request<Incoming>| {
         let response = router.call(request.map(|body| unread.track(body)));
-        response.map_ok(move |mut response: Response| {
+        let (slots, busy_until) = shared.clone();
+        let respond = async move {
+            let mut response: Response = response.await?;
+            let crowded = slots.crowded.notified();
+            if response.extensions().get::<Excess>().is_some() && !slots.is_crowded() {
+                let _ = timeout(CALL_QUEUE_WAIT, crowded).await;
+            }
             *busy_until.lock() = Instant::now() + CROWDING_CHECK_INTERVAL;
             if slots.is_crowded() {
                 response
                     .headers_mut()
                     .insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
-            response
-        })
+            Ok::<_, Infallible>(response)
+        };
+        respond.boxed()
     });
     let evicted = async {
         loop {

@@ -61,6 +61,7 @@ async fn a_flood_of_hanging_calls_leaves_room_for_a_ban_and_for_another_app() {
         assert_overloaded(&timeout(TIMEOUT, flood.next()).await.unwrap().unwrap(), cause);
         let others = async {
             world.put("/v1/groups/town/bans/eve", json!({})).await;
+            world.get("/v1/groups").await;
             let other = world.with_key(&world.keys[1], "GET", "/v1/groups", Value::Null);
             assert_eq!(other.await.0, StatusCode::OK);
             if cause != "pending" {
