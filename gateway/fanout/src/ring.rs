@@ -247,6 +247,17 @@ impl Ring {
         if cursor < self.base {
             return None;
         }
+        // Fast path: a subscriber that keeps up lacks only the head.
+        if cursor.0.wrapping_add(1) == self.head.0
+            && self.head.0 <= cap.0
+            && let Some(slot) = self.slots.back()
+            && slot.private.is_none()
+        {
+            return Some((
+                Frames::from_buf([copies.of(slot.seq, &slot.frame, &self.meter)]),
+                slot.seq,
+            ));
+        }
         let start = self.index_after(cursor);
         let (mut frames, mut bytes, mut last) = (Frames::new(), 0, cursor);
         for slot in self.slots.range(start..).take_while(|slot| slot.seq <= cap) {
