@@ -11,7 +11,9 @@ mod revoked_tokens;
 use std::sync::Arc;
 
 use crate::clock::Clock;
+use crate::memory::catch_up_queue;
 use crate::metrics::Metrics;
+use crate::settings::GatewaySettings;
 use crate::upstream::Upstream;
 use auth::Auth;
 pub(crate) use bounded::{Cache, Coalesce};
@@ -35,12 +37,17 @@ impl Caches {
         clock: Clock,
         upstream: &Arc<Upstream>,
         store: Option<PageStore>,
-        connections_max: usize,
+        settings: &GatewaySettings,
         metrics: &Metrics,
     ) -> Self {
         Self {
-            directory: Arc::new(Directory::new(Arc::clone(upstream), connections_max)),
-            history: Arc::new(HistoryCache::new(Arc::clone(upstream), store, metrics.clone())),
+            directory: Arc::new(Directory::new(Arc::clone(upstream), settings.connections_max)),
+            history: Arc::new(HistoryCache::new(
+                Arc::clone(upstream),
+                store,
+                catch_up_queue(settings),
+                metrics.clone(),
+            )),
             auth: Auth::new(Arc::clone(upstream)),
             rate_limits: RateLimits::new(clock, Arc::clone(upstream), metrics.clone()),
             revoked_tokens: RevokedTokens::default(),

@@ -263,6 +263,10 @@ pub(crate) const CATCH_UP_QUEUE: Bounds = Bounds {
     backlog: 100_000,
 };
 
+/// The memory budget per concurrent read of [`CATCH_UP_QUEUE`]. A page counts only once it is encoded, and until then the copies of a
+/// largest one take about an eighth of this. From 512 MiB the queue has its full capacity.
+pub(crate) const BUDGET_PER_CATCH_UP_READ: usize = 8 << 20;
+
 /// The maximum wait in [`CATCH_UP_QUEUE`]. No client request depends on it, and after a timeout the subscriber queues again.
 pub(crate) const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(60);
 

@@ -52,11 +52,7 @@ impl Live {
         let channels = Channels::new(
             clock,
             config.limits.ring(),
-            Memory::new(
-                settings.memory_budget_bytes,
-                metrics.memory.clone(),
-                metrics.overloads.clone(),
-            ),
+            Memory::new(settings, metrics.memory.clone(), metrics.overloads.clone()),
             Arc::clone(upstream),
             Arc::clone(&caches.directory),
             Arc::clone(&caches.history),

@@ -12,12 +12,17 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use throng_fanout::{Charge, Meter};
+use throng_protocol::fair::Bounds;
 use throng_transport::overload::{Overloads, Queue};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::limits::{MEMORY_REFUSALS_PER_SWEEP, SEND_WINDOW_CRITICAL, SEND_WINDOW_TIGHT, SHORTAGE_HOLD};
+use crate::limits::{
+    BUDGET_PER_CATCH_UP_READ, CATCH_UP_QUEUE, MEMORY_REFUSALS_PER_SWEEP, SEND_WINDOW_CRITICAL,
+    SEND_WINDOW_TIGHT, SHORTAGE_HOLD,
+};
 use crate::metrics::{MemoryCounts, gauge};
+use crate::settings::GatewaySettings;
 use window::Account;
 pub(crate) use window::SendWindow;
 
@@ -51,10 +56,25 @@ pub(crate) struct Memory {
     overloads: Overloads,
 }
 
+/// The bounds of concurrent catch-up reads, which a small budget lowers.
+pub(crate) fn catch_up_queue(settings: &GatewaySettings) -> Bounds {
+    let capacity = (budget(settings) / BUDGET_PER_CATCH_UP_READ).clamp(2, CATCH_UP_QUEUE.capacity);
+    Bounds {
+        capacity,
+        reserve: (CATCH_UP_QUEUE.reserve * capacity).div_ceil(CATCH_UP_QUEUE.capacity),
+        ..CATCH_UP_QUEUE
+    }
+}
+
+fn budget(settings: &GatewaySettings) -> usize {
+    settings
+        .memory_budget_bytes
+        .unwrap_or_else(machine::default_budget)
+}
+
 impl Memory {
-    /// Without a `budget`, it follows the machine.
-    pub fn new(budget: Option<usize>, metrics: MemoryCounts, overloads: Overloads) -> Self {
-        let budget = budget.unwrap_or_else(machine::default_budget);
+    pub fn new(settings: &GatewaySettings, metrics: MemoryCounts, overloads: Overloads) -> Self {
+        let budget = budget(settings);
         metrics.budget.set(gauge(budget));
         Self {
             budget,

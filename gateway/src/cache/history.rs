@@ -19,7 +19,7 @@ use throng_pages::{Cut, Kept, Unit, Worth};
 use throng_protocol::block::Block;
 use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Entry, Grant, Page, PagePlace, Stretch};
 use throng_protocol::code::Code;
-use throng_protocol::fair::Flow;
+use throng_protocol::fair::{Bounds, Flow};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::model::EntryKind;
 use throng_transport::FairGate;
@@ -30,8 +30,8 @@ pub use store::PageStore;
 
 use super::{Cache, Coalesce};
 use crate::limits::{
-    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_TTL, PAGE_BLOCKS_TRACKED_MAX,
-    PAGE_CORE_READ, PAGE_ENDS_MAX, PAGE_FILL_QUEUE, PAGE_FILL_WAIT_MAX, PAGE_ROUNDS_MAX, PAGE_VOLATILE_TTL,
+    CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_TTL, PAGE_BLOCKS_TRACKED_MAX, PAGE_CORE_READ,
+    PAGE_ENDS_MAX, PAGE_FILL_QUEUE, PAGE_FILL_WAIT_MAX, PAGE_ROUNDS_MAX, PAGE_VOLATILE_TTL,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
@@ -84,7 +84,12 @@ enum Assembled {
 }
 
 impl HistoryCache {
-    pub fn new(upstream: Arc<Upstream>, store: Option<PageStore>, metrics: Metrics) -> Self {
+    pub fn new(
+        upstream: Arc<Upstream>,
+        store: Option<PageStore>,
+        catch_up: Bounds,
+        metrics: Metrics,
+    ) -> Self {
         Self {
             revalidator: Arc::new(Revalidator::new(Arc::clone(&upstream), metrics.clone())),
             upstream,
@@ -94,7 +99,7 @@ impl HistoryCache {
             volatile: Cache::new(PAGE_BLOCKS_TRACKED_MAX),
             ends: Cache::new(PAGE_ENDS_MAX),
             last_replaced: Cache::new(PAGE_BLOCKS_TRACKED_MAX),
-            catch_up: FairGate::new(CATCH_UP_QUEUE),
+            catch_up: FairGate::new(catch_up),
             reads: FairGate::new(PAGE_FILL_QUEUE),
             older_core: Mutex::default(),
             metrics,

@@ -69,7 +69,7 @@ impl State {
         let (settings, store) = (process.settings.borrow().clone(), process.store.clone());
         let pool = ClusterPool::new(Arc::clone(&process.endpoint));
         let upstream = Arc::new(Upstream::new(pool, config.cores.clone(), metrics.clone()));
-        let caches = Caches::new(clock, &upstream, store, settings.connections_max, metrics);
+        let caches = Caches::new(clock, &upstream, store, &settings, metrics);
         let live = Arc::new(Live::new(config, clock, &upstream, &caches, &settings, metrics));
         let caches = Arc::new(caches);
         let sessions = Arc::new(session::Context {
