@@ -165,7 +165,7 @@ impl Upstream {
         let since = if at_once { asked } else { late };
         if self.leaders.silences.lock().missed(node, since) {
             self.note_late(node);
-        } else if !at_once {
+        } else if !at_once && !shard.is_some_and(|shard| self.led_by(shard, node, late.elapsed())) {
             // The node is alive but makes no progress on this shard, so another one may lead it.
             self.unlearn(shard, node);
         }

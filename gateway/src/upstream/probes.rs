@@ -5,7 +5,7 @@
 //! retransmit the lost data of all lanes. The response also updates the leader cache, which saves client
 //! requests the search.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
@@ -41,26 +41,29 @@ impl Upstream {
     /// Probes the nodes with late replies, until dropped.
     pub async fn run_probes(&self) {
         let (mut asking, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
+        // All replies of a busy node may be late, and it must not be probed without a pause.
+        let mut earliest = BTreeMap::new();
         loop {
             for node in self.probes.late.lock().iter() {
                 if asked.insert(*node) {
-                    asking.push(self.probe_until_answered(*node));
+                    asking.push(self.probe_until_answered(*node, earliest.remove(node)));
                 }
             }
             tokio::select! {
-                () = self.probes.grown.notified() => {}
-                Some(node) = asking.next() => {
-                    asked.remove(&node);
-                    self.probes.late.lock().remove(&node);
-                }
-            }
+                            () = self.probes.grown.notified() => {}
+                            Some(node) = asking.next() => {
+                                asked.remove(&node);
+            earliest.insert(node, Instant::now() + PROBE_INTERVAL);
+                                self.probes.late.lock().remove(&node);
+                            }
+                        }
         }
     }
 
     /// Probes a node until it answers or has left the cluster.
-    async fn probe_until_answered(&self, node: NodeId) -> NodeId {
+    async fn probe_until_answered(&self, node: NodeId, earliest: Option<Instant>) -> NodeId {
         let mut asked = FuturesUnordered::new();
-        let (mut next, mut count) = (Instant::now(), 0u32);
+        let (mut next, mut count) = (earliest.unwrap_or_else(Instant::now), 0u32);
         loop {
             tokio::select! {
                 biased;
