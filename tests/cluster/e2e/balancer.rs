@@ -7,9 +7,9 @@ use std::process::Command;
 use std::time::Instant;
 
 use rustix::process::Signal;
+use throng_cluster::cluster_file::ClusterFile;
 use throng_cluster::nodes::{Nodes, free_ports};
-use throng_harness::cluster_file::ClusterFile;
-use throng_harness::process::{search_variable, serve};
+use throng_cluster::process::{search_variable, serve};
 
 use crate::{START, throng};
 

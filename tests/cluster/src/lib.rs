@@ -40,7 +40,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-pub use throng_harness::{ctl, process};
+pub use throng_harness::{cluster_file, ctl, process};
 
 /// The timeout of waits that normally take seconds.
 const PATIENCE: Duration = Duration::from_secs(90);

@@ -176,10 +176,7 @@ fn all_sdks_use_every_feature_and_see_each_other() {
 
 pub fn play(network: Network, released: Option<OsString>) {
     let lacks_features = released.as_ref().is_some_and(|binary| {
-        let version = std::process::Command::new(binary)
-            .arg("--version")
-            .output()
-            .expect("it runs");
+        let version = Command::new(binary).arg("--version").output().expect("it runs");
         version.stdout.starts_with(b"throng 0.1.")
     });
     let drivers = drivers(network);

@@ -6,6 +6,10 @@ use crate::{File, Finding, Tree};
 /// Files that may use `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
     (
+        "bench/src/throttle.rs",
+        "rustix cannot read the CPU clock of another process",
+    ),
+    (
         "raft-store/src/lmdb.rs",
         "opening a memory map and writing through a cursor are unsafe in heed",
     ),

@@ -5,6 +5,14 @@ use crate::{File, Finding, Tree};
 /// Test files that may sleep, and why no event can be awaited there.
 const ALLOWED: &[(&str, &str)] = &[
     (
+        "core/src/cluster/moderation/hooks/tests.rs",
+        "models arrivals, service times and retry delays on a paused clock",
+    ),
+    (
+        "gateway/src/upstream/list_window.rs",
+        "models the duration of a list on a paused clock",
+    ),
+    (
         "core/tests/cluster/support.rs",
         "polls conditions and metrics before a deadline, since elections and applies send no notification",
     ),

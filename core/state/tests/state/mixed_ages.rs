@@ -209,7 +209,7 @@ fn subsets() -> impl Iterator<Item = Vec<usize>> {
 
 #[test]
 fn a_member_or_a_sender_gets_the_lost_directory_entry_back_at_every_cluster_version() {
-    for level in 1..=throng_protocol::model::Level::NEWEST.number() {
+    for level in 1..=Level::NEWEST.number() {
         let older = Cluster::at(level);
         for lost in [&[DIRECTORY][..], &[DIRECTORY, GROUP], &[DIRECTORY, LOG]] {
             let mixed = older.with_user("secret").with(&older, lost);
