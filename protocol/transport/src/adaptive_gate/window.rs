@@ -20,11 +20,17 @@ const INITIAL: usize = 64;
 /// Added to it for each millisecond of distance, which makes growth slow.
 const INITIAL_PER_MS: f64 = 2.0;
 
-/// The smallest window, and the additive increase per round.
-const STEP: usize = 8;
+/// The smallest window.
+const LIMIT_MIN: usize = 8;
+
+/// The additive increase per round.
+const INCREASE: usize = 4;
 
 /// With at most this cost ahead of its requests, a round measures the baseline.
-const LIGHT_LOAD: usize = 2 * STEP;
+const LIGHT_LOAD: usize = 2 * LIMIT_MIN;
+
+/// The most that such a round raises the baseline. It is small, because the latency may be the queue of other senders.
+const BASELINE_RISE: Duration = Duration::from_millis(4);
 
 /// The factor on the window of a round that missed the target.
 const DECREASE: f64 = 0.9;
@@ -40,7 +46,7 @@ pub(super) struct Window {
     in_flight: usize,
     baseline: Duration,
     round: Round,
-    /// The load and the latency of the round at which the latency stopped rising above the target.
+    /// The load and the latency of the round since which the latency has been steady above the target.
     first_miss: Option<(f64, Duration)>,
     /// When a quarter of the window was last in use.
     used: Instant,
@@ -118,19 +124,20 @@ impl Window {
         let latency = Duration::from_secs_f64(round.latency_sum / round.cost as f64);
         let is_light = round.ahead_max <= LIGHT_LOAD;
         // Latency that outlasts three quarters of the load is no queuing: a disk or a path has become slower.
-        let is_intrinsic = self
-            .first_miss
-            .is_some_and(|(first_load, first)| 4.0 * load <= first_load && latency >= first * 3 / 4);
-        if is_intrinsic || latency < self.baseline {
-            self.baseline = latency;
+        let is_intrinsic = self.first_miss.is_some_and(|(first_load, first)| {
+            4.0 * load <= first_load && latency.abs_diff(first) <= first / 4
+        });
+        if is_intrinsic {
+            self.baseline = self.baseline.max(latency.saturating_sub(QUEUE_DELAY / 2));
         } else if is_light {
-            self.baseline = (self.baseline + latency) / 2;
+            self.baseline += BASELINE_RISE;
         }
+        self.baseline = self.baseline.min(latency);
         // The cast saturates if the latency is zero.
         let fitting = load * self.target().div_duration_f64(latency);
         let proven = 2 * round.ahead_max.max(load as usize);
         if latency <= self.target() {
-            self.limit = self.limit.max((fitting as usize).min(proven) + STEP);
+            self.limit = self.limit.max((fitting as usize).min(proven) + INCREASE);
             self.first_miss = None;
         } else if !is_light {
             // A steady load that does not fill the window is not the cause of a tolerable latency.
@@ -141,11 +148,14 @@ impl Window {
                 (fitting * DECREASE) as usize
             };
             self.limit = wanted.clamp(self.limit / 2, self.limit);
-            if self.first_miss.is_none_or(|(_, first)| latency > first * 5 / 4) {
+            if self
+                .first_miss
+                .is_none_or(|(_, first)| latency.abs_diff(first) > first / 4)
+            {
                 self.first_miss = Some((load, latency));
             }
         }
-        self.limit = self.limit.max(STEP).min(self.limit_max);
+        self.limit = self.limit.max(LIMIT_MIN).min(self.limit_max);
     }
 }
 
