@@ -145,7 +145,8 @@ impl Reads {
         if begins {
             tokio::spawn(Arc::clone(self).send(shard));
         }
-        match timeout_at(by.at(), answered).await {
+        // The wait for the next batch does not count.
+        match timeout_at(by.extended(READS_INTERVAL).at(), answered).await {
             Ok(Ok(holds)) => holds,
             Ok(Err(_)) => Err(Refused::unavailable("the edge is stopping")),
             // The report may still be stored, but a retry is harmless.

@@ -19,7 +19,7 @@ use crate::refused::Refused;
 const STEPS: u32 = 3;
 
 impl Upstream {
-    /// Reads a list when it has its turn. The wait does not count against its deadline.
+    /// Reads a list when it has its turn. The wait does not count against its deadline, and its requests then pass the backlog.
     pub async fn in_list_window<'a, T>(
         &self,
         app: &AppId,
@@ -43,7 +43,8 @@ impl Upstream {
                 refused.retry_after_ms(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX))
             })?;
         let admitted = Instant::now();
-        let result = read(by.extended(admitted - arrived)).await;
+        let by = by.extended(admitted - arrived).urgent();
+        let result = read(by).await;
         ticket.finish(match &result {
             Err(refused) if refused.code == Code::Overloaded => Feedback::Congested,
             _ => Feedback::Served {
