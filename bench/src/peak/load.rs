@@ -87,7 +87,11 @@ impl Load {
         });
         let mut senders =
             Vec::from_iter((0..users * CHANNELS).map(|index| (index / CHANNELS, index % CHANNELS)));
-        senders.sort_by_key(|(_, channel)| if is_crowd { *channel } else { channel / BATCH });
+        senders.sort_by_key(|(user, channel)| match is_crowd {
+            // Several groups at once, so that each node has the same share of the load in all phases.
+            true => (channel + CHANNELS - user / BATCH % BATCH) % CHANNELS,
+            false => channel / BATCH,
+        });
         load.state.lock().free = senders.into();
         load.warm_up(factory.edges().len()).await?;
         Ok(load)
@@ -276,7 +280,8 @@ async fn visit(user: &Client, place: &Place) -> Result<()> {
         titles: true,
         levels: true,
         personal: false,
-        only: Vec::new(),
+        // A whole list would cost more with each of the user's visits than it did when the capacity was measured.
+        only: vec![(place.group.clone(), place.channel.clone())],
         partial: false,
         inbox: false,
     };
