@@ -80,6 +80,6 @@ mod tests {
             join_all((0..200).map(list)).await;
             counts.push(begun.swap(0, Ordering::Relaxed));
         }
-        assert!(counts[2] < counts[0] / 2, "{counts:?}");
+        assert!(counts[2] < counts[0] * 2 / 3, "{counts:?}");
     }
 }

@@ -15,7 +15,7 @@ const QUEUE_DELAY: Duration = Duration::from_millis(250);
 const TARGET_MAX: Duration = Duration::from_millis(750);
 
 /// The window without recent measurements. It is small, because all senders fill it at once when a peak begins.
-const INITIAL: usize = 64;
+const INITIAL: usize = 32;
 
 /// Added to it for each millisecond of distance, which makes growth slow.
 const INITIAL_PER_MS: f64 = 2.0;
