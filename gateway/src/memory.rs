@@ -75,6 +75,13 @@ fn budget(settings: &GatewaySettings) -> usize {
 impl Memory {
     pub fn new(settings: &GatewaySettings, metrics: MemoryCounts, overloads: Overloads) -> Self {
         let budget = budget(settings);
+        if let Some(available) = machine::available().filter(|available| budget > *available) {
+            tracing::warn!(
+                budget,
+                available,
+                "memory_budget_bytes exceeds the memory of the machine or cgroup: lower it"
+            );
+        }
         metrics.budget.set(gauge(budget));
         Self {
             budget,

@@ -9,7 +9,11 @@ const SHARE_DIVISOR: usize = 4;
 const UNKNOWN_MEMORY: usize = 2 << 30;
 
 pub(super) fn default_budget() -> usize {
-    memory(&|path| std::fs::read_to_string(path).ok()).unwrap_or(UNKNOWN_MEMORY) / SHARE_DIVISOR
+    available().unwrap_or(UNKNOWN_MEMORY) / SHARE_DIVISOR
+}
+
+pub(super) fn available() -> Option<usize> {
+    memory(&|path| std::fs::read_to_string(path).ok())
 }
 
 /// The lowest of all limits. Those of a cgroup's ancestors apply too, and a container may see its own cgroup as the root.
