@@ -90,7 +90,8 @@ impl Load {
         senders.sort_by_key(|(user, channel)| match is_crowd {
             // Several groups at once, so that each node has the same share of the load in all phases.
             true => (channel + CHANNELS - user / BATCH % BATCH) % CHANNELS,
-            false => channel / BATCH,
+            // All channels at once, as the retries of a peak arrive.
+            false => (channel / BATCH + user) % (CHANNELS / BATCH),
         });
         load.state.lock().free = senders.into();
         load.warm_up(factory.edges().len()).await?;
@@ -176,6 +177,12 @@ impl Load {
         };
         try_join_all((0..count.max(users)).map(|turn| self.send(turn % users, turn / edges % CHANNELS)))
             .await?;
+        if self.scenario != Scenario::Api {
+            // An empty store has a higher capacity than the one that drains the backlog.
+            for channel in 0..CHANNELS {
+                try_join_all((0..users).map(|user| self.send(user, channel))).await?;
+            }
+        }
         Ok(())
     }
 
