@@ -177,8 +177,11 @@ impl Driver {
             .map(|(after, before)| after - before);
         figures.capacity_cpu = used_s.fold(0.0, f64::max) / took_s;
         *self.load.retries.mode.lock() = Mode::OpenLoop;
-        self.offer("settle", 0.0, PATIENCE_S, &|driver| driver.load.pending() == 0)
-            .await;
+        // The closed loop ignored `retry_after_ms`, which may therefore be at its maximum.
+        self.offer("settle", 0.0, 3.0 * PATIENCE_S, &|driver| {
+            driver.load.pending() == 0
+        })
+        .await;
         if let Some(failure) = self.load.state.lock().failures.first() {
             anyhow::bail!("measuring the capacity: {failure}");
         }
