@@ -50,13 +50,13 @@ impl Upstream {
                 }
             }
             tokio::select! {
-                            () = self.probes.grown.notified() => {}
-                            Some(node) = asking.next() => {
-                                asked.remove(&node);
-            earliest.insert(node, Instant::now() + PROBE_INTERVAL);
-                                self.probes.late.lock().remove(&node);
-                            }
-                        }
+                () = self.probes.grown.notified() => {}
+                Some(node) = asking.next() => {
+                    asked.remove(&node);
+                    earliest.insert(node, Instant::now() + PROBE_INTERVAL);
+                    self.probes.late.lock().remove(&node);
+                }
+            }
         }
     }
 
