@@ -25,6 +25,12 @@ const SHEDDING_PERIOD: Duration = Duration::from_secs(1);
 /// The least backlog of a queue that is shedding: room for the largest request.
 const SHEDDING_BACKLOG_MIN: usize = 96;
 
+/// The smallest window to a remote resource, which has many senders.
+const REMOTE_WINDOW_MIN: usize = 8;
+
+/// The smallest window of a node's own calls. Each has several steps, whose batches a smaller window would leave nearly empty.
+const LOCAL_WINDOW_MIN: usize = 64;
+
 /// The evidence that a finished request gives about the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feedback {
@@ -79,17 +85,17 @@ impl AdaptiveGate {
     /// For requests that cost the resource even if they are refused: they always wait for their whole time, as backpressure. The capacity
     /// of `bounds` is the largest window.
     pub fn new(bounds: Bounds) -> Arc<Self> {
-        Self::with(bounds, Duration::ZERO, Duration::ZERO)
+        Self::with(bounds, LOCAL_WINDOW_MIN, Duration::ZERO, Duration::ZERO)
     }
 
     /// For a remote resource, whose excess is refused early. `round_trip` is a first estimate of the latency without load.
     pub fn at_distance(bounds: Bounds, round_trip: Duration) -> Arc<Self> {
-        Self::with(bounds, round_trip, SHEDDING_PERIOD)
+        Self::with(bounds, REMOTE_WINDOW_MIN, round_trip, SHEDDING_PERIOD)
     }
 
-    fn with(bounds: Bounds, round_trip: Duration, shedding_period: Duration) -> Arc<Self> {
+    fn with(bounds: Bounds, window_min: usize, round_trip: Duration, shedding_period: Duration) -> Arc<Self> {
         let now = Instant::now();
-        let window = Window::new(bounds.capacity, round_trip, now);
+        let window = Window::new(window_min, bounds.capacity, round_trip, now);
         let capacity = window.limit();
         Arc::new(Self {
             gate: FairGate::new(Bounds { capacity, ..bounds }),
@@ -171,7 +177,7 @@ impl Drop for Ticket {
         let elapsed = now - self.admitted;
         let latency = match self.feedback {
             Feedback::Served { external } => Some(elapsed.saturating_sub(external)),
-            Feedback::Congested => Some(elapsed.max(2 * state.window.target())),
+            Feedback::Congested => Some(elapsed.max(state.window.penalty())),
             Feedback::Inconclusive => None,
         };
         state.window.complete(self.cost, self.ahead, latency, now);

@@ -9,7 +9,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The queuing delay of a full window. It keeps group commits large, and a node busy across a pause of its sender.
-const QUEUE_DELAY: Duration = Duration::from_millis(250);
+const QUEUE_DELAY: Duration = Duration::from_millis(350);
+
+/// Taken from that delay for each doubling of the initial window, so that the largest sender backs off first (flow scaling, as in Swift).
+const DELAY_PER_DOUBLING: Duration = Duration::from_millis(12);
 
 /// The highest target latency: below the time after which an edge looks for another leader.
 const TARGET_MAX: Duration = Duration::from_millis(750);
@@ -20,17 +23,18 @@ const INITIAL: usize = 32;
 /// Added to it for each millisecond of distance, which makes growth slow.
 const INITIAL_PER_MS: f64 = 2.0;
 
-/// The smallest window.
-const LIMIT_MIN: usize = 8;
-
 /// The additive increase per round.
 const INCREASE: usize = 4;
 
-/// With at most this cost ahead of its requests, a round measures the baseline.
-const LIGHT_LOAD: usize = 2 * LIMIT_MIN;
+/// With at most this cost ahead of its requests, a round measures the baseline. A smaller window would shrink group commits, and so
+/// lower the throughput more than the latency.
+const LIGHT_LOAD: usize = INITIAL;
 
 /// The most that such a round raises the baseline. It is small, because the latency may be the queue of other senders.
 const BASELINE_RISE: Duration = Duration::from_millis(4);
+
+/// After this many such rounds in a row above the target, the other senders have backed off too.
+const LIGHT_MISSES_MAX: u32 = 3;
 
 /// The factor on the window of a round that missed the target.
 const DECREASE: f64 = 0.9;
@@ -41,6 +45,7 @@ const VALIDITY: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Window {
     limit: usize,
+    limit_min: usize,
     limit_max: usize,
     initial: usize,
     in_flight: usize,
@@ -48,6 +53,7 @@ pub(super) struct Window {
     round: Round,
     /// The load and the latency of the round since which the latency has been steady above the target.
     first_miss: Option<(f64, Duration)>,
+    light_misses: u32,
     /// When a quarter of the window was last in use.
     used: Instant,
 }
@@ -61,19 +67,24 @@ struct Round {
     load_sum: usize,
     latency_sum: f64,
     ahead_max: usize,
+    /// Whether a latency is a penalty, which says nothing about the baseline.
+    is_congested: bool,
 }
 
 impl Window {
-    pub fn new(limit_max: usize, baseline: Duration, now: Instant) -> Self {
+    pub fn new(limit_min: usize, limit_max: usize, baseline: Duration, now: Instant) -> Self {
         let initial = INITIAL + (baseline.as_secs_f64() * 1e3 * INITIAL_PER_MS) as usize;
+        let initial = initial.max(limit_min);
         Self {
             limit: initial.min(limit_max),
             initial,
+            limit_min,
             limit_max,
             in_flight: 0,
             baseline,
             round: Round::default(),
             first_miss: None,
+            light_misses: 0,
             used: now,
         }
     }
@@ -83,7 +94,10 @@ impl Window {
     }
 
     pub fn target(&self) -> Duration {
-        (self.baseline + QUEUE_DELAY).min(TARGET_MAX)
+        let doublings = (self.limit / INITIAL).max(1).ilog2();
+        (self.baseline + QUEUE_DELAY)
+            .min(TARGET_MAX)
+            .saturating_sub(DELAY_PER_DOUBLING * doublings)
     }
 
     /// The cost that completes per second while the window is full.
@@ -104,6 +118,12 @@ impl Window {
         ahead
     }
 
+    /// Notes a request that expired or was shed, and returns the least latency with which it counts.
+    pub fn penalty(&mut self) -> Duration {
+        self.round.is_congested = true;
+        self.target() + TARGET_MAX
+    }
+
     pub fn complete(&mut self, cost: usize, ahead: usize, latency: Option<Duration>, now: Instant) {
         self.in_flight -= cost;
         let Some(latency) = latency else { return };
@@ -122,24 +142,28 @@ impl Window {
     fn adapt(&mut self, round: &Round) {
         let load = round.load_sum as f64 / round.cost as f64;
         let latency = Duration::from_secs_f64(round.latency_sum / round.cost as f64);
-        let is_light = round.ahead_max <= LIGHT_LOAD;
+        let is_light = round.ahead_max <= LIGHT_LOAD.max(self.limit_min);
         // Latency that outlasts three quarters of the load is no queuing: a disk or a path has become slower.
         let is_intrinsic = self.first_miss.is_some_and(|(first_load, first)| {
             4.0 * load <= first_load && latency.abs_diff(first) <= first / 4
         });
-        if is_intrinsic {
+        self.light_misses = match is_light && latency > self.target() {
+            true => self.light_misses.saturating_add(1),
+            false => 0,
+        };
+        if !round.is_congested && (is_intrinsic || self.light_misses >= LIGHT_MISSES_MAX) {
             self.baseline = self.baseline.max(latency.saturating_sub(QUEUE_DELAY / 2));
         } else if is_light {
             self.baseline += BASELINE_RISE;
         }
-        self.baseline = self.baseline.min(latency);
+        self.baseline = self.baseline.min(latency).min(TARGET_MAX);
         // The cast saturates if the latency is zero.
         let fitting = load * self.target().div_duration_f64(latency);
         let proven = 2 * round.ahead_max.max(load as usize);
         if latency <= self.target() {
             self.limit = self.limit.max((fitting as usize).min(proven) + INCREASE);
             self.first_miss = None;
-        } else if !is_light {
+        } else if !is_light || (latency > TARGET_MAX && 2 * round.ahead_max > LIGHT_LOAD) {
             // A steady load that does not fill the window is not the cause of a tolerable latency.
             let has_room = latency <= TARGET_MAX && 10 * round.ahead_max < 9 * self.limit;
             let wanted = if has_room {
@@ -147,7 +171,8 @@ impl Window {
             } else {
                 (fitting * DECREASE) as usize
             };
-            self.limit = wanted.clamp(self.limit / 2, self.limit);
+            let floor = if latency <= TARGET_MAX { LIGHT_LOAD } else { 0 };
+            self.limit = wanted.max(floor).clamp(self.limit / 2, self.limit);
             if self
                 .first_miss
                 .is_none_or(|(_, first)| latency.abs_diff(first) > first / 4)
@@ -155,7 +180,7 @@ impl Window {
                 self.first_miss = Some((load, latency));
             }
         }
-        self.limit = self.limit.max(LIMIT_MIN).min(self.limit_max);
+        self.limit = self.limit.max(self.limit_min).min(self.limit_max);
     }
 }
 
@@ -178,7 +203,7 @@ mod tests {
         fn new() -> Self {
             let now = Instant::now();
             Self {
-                windows: vec![Window::new(4_000, Duration::ZERO, now)],
+                windows: vec![Window::new(8, 4_000, Duration::ZERO, now)],
                 pending: VecDeque::new(),
                 now,
                 busy_until: now,
@@ -218,17 +243,42 @@ mod tests {
             model.run(15, rate, delay_ms);
             let (utilisation, queuing_ms) = model.run(3, rate, delay_ms);
             assert!(
-                utilisation > 0.95 && queuing_ms < 350,
+                utilisation > 0.95 && queuing_ms < 400,
                 "{rate}/s, {delay_ms} ms: {utilisation}, {queuing_ms} ms"
             );
         }
     }
 
     #[test]
+    fn a_fresh_window_grows_although_every_request_is_slow() {
+        for (limit_min, delay_ms) in [(8, 250), (8, 400), (8, 550), (64, 550)] {
+            let mut model = Model::new();
+            model.windows[0] = Window::new(limit_min, 4_000, Duration::ZERO, model.now);
+            model.run(15, 1_000, delay_ms);
+            let (utilisation, _) = model.run(3, 1_000, delay_ms);
+            assert!(utilisation > 0.9, "{delay_ms} ms: {utilisation}");
+        }
+    }
+
+    #[test]
+    fn many_senders_stay_within_the_deadline_of_a_slow_server() {
+        let mut model = Model::new();
+        let now = model.now;
+        model
+            .windows
+            .resize_with(20, || Window::new(8, 4_000, Duration::ZERO, now));
+        model.run(60, 400, 1);
+        let (_, queuing_ms) = model.run(60, 400, 1);
+        assert!(queuing_ms < 1_000, "{queuing_ms} ms");
+    }
+
+    #[test]
     fn a_late_sender_gets_its_share() {
         let mut model = Model::new();
         model.run(5, 5_000, 1);
-        model.windows.push(Window::new(4_000, Duration::ZERO, model.now));
+        model
+            .windows
+            .push(Window::new(8, 4_000, Duration::ZERO, model.now));
         model.run(60, 5_000, 1);
         let [early, late] = [0, 1].map(|sender| model.windows[sender].limit);
         assert!(early < 2 * late && late < 2 * early, "{early}, {late}");
