@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use throng_protocol::cluster::RecentlyShed;
 use throng_protocol::ids::{AppId, NodeId, ShardId};
 use tokio::time::Instant;
@@ -17,6 +17,9 @@ pub const WINDOW: Duration = Duration::from_secs(10);
 
 /// The step by which the window slides.
 const BUCKET: Duration = Duration::from_secs(1);
+
+/// The shortest time between two log lines about one kind of queue.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The apps that one queue tells apart within a bucket. An app that causes an overload is almost always among the first.
 const COUNTED_APPS_MAX: usize = 64;
@@ -92,6 +95,7 @@ pub struct Overloads(Arc<Mutex<Counts>>);
 #[derive(Debug, Default)]
 struct Counts {
     totals: BTreeMap<&'static str, u64>,
+    logged: BTreeMap<&'static str, Instant>,
     /// Oldest first, each with its start.
     buckets: VecDeque<(Instant, BTreeMap<Queue, Refusals>)>,
 }
@@ -115,6 +119,21 @@ impl Overloads {
         let now = Instant::now();
         let mut counts = self.0.lock();
         *counts.totals.entry(queue.name()).or_default() += count;
+        if counts
+            .logged
+            .get(queue.name())
+            .is_none_or(|at| now >= *at + LOG_INTERVAL)
+        {
+            counts.logged.insert(queue.name(), now);
+            MutexGuard::unlocked(&mut counts, || {
+                tracing::warn!(
+                    queue = queue.name(),
+                    of = queue.target(),
+                    app = app.map(AppId::as_str),
+                    "a queue is full and refuses work; `throng ctl status` shows whether the overload lasts"
+                );
+            });
+        }
         let buckets = &mut counts.buckets;
         if buckets.back().is_none_or(|(start, _)| now >= *start + BUCKET) {
             buckets.retain(|(start, _)| now < *start + WINDOW);
