@@ -48,6 +48,10 @@ impl Flavor for Buffer {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        if bytes.len() > self.0.capacity() - self.0.len() {
+            // After an exact fit, the next field would copy a large body into a buffer of twice its size.
+            self.0.reserve(bytes.len() + ROOM);
+        }
         self.0.extend_from_slice(bytes);
         Ok(())
     }
@@ -60,6 +64,12 @@ impl Flavor for Buffer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_field_after_a_large_body_does_not_double_the_buffer() {
+        let encoded = write(&[], &("x".repeat(100_000), 7_u8));
+        assert!(Vec::from(encoded).capacity() < 110_000);
+    }
 
     #[test]
     fn short_and_long_values_are_written_as_postcard_does() {
