@@ -50,7 +50,8 @@ impl HookClient for HttpHooks {
                     response.status().as_u16()
                 );
                 let kind = match response.status() {
-                    StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => FailureKind::Busy,
+                    StatusCode::TOO_MANY_REQUESTS => FailureKind::Throttled,
+                    StatusCode::SERVICE_UNAVAILABLE => FailureKind::Busy,
                     // A proxy could not reach the receiver, which may be overrun.
                     StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => FailureKind::Unreachable,
                     _ => FailureKind::BadStatus,

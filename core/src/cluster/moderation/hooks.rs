@@ -246,7 +246,7 @@ fn result_label(result: &Result<Verdict, HookFailure>) -> &'static str {
         Ok(Verdict::Rewrite { .. }) => "rewrite",
         Err(FailureKind::Timeout) => "timeout",
         Err(FailureKind::Unreachable) => "unreachable",
-        Err(FailureKind::BadStatus | FailureKind::Busy) => "bad_status",
+        Err(FailureKind::BadStatus | FailureKind::Busy | FailureKind::Throttled) => "bad_status",
         Err(FailureKind::BadResponse) => "bad_response",
     }
 }

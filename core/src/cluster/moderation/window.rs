@@ -27,6 +27,9 @@ const WITHHELD_MAX: usize = 256;
 /// A hook is down when all its calls have failed for this long. It outlasts a receiver's limit of requests per second.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
 
+/// How long after its last verdict a hook that answers 429 still counts as alive. It outlasts a quota per minute.
+const QUOTA_PERIOD: Duration = Duration::from_secs(75);
+
 /// How long the signs of a peak are remembered: the longest delay of a retry.
 const PEAK_MEMORY: Duration = Duration::from_secs(10);
 
@@ -156,13 +159,17 @@ impl Window {
         let Some((_, call)) = self.remove(ticket) else {
             return false;
         };
-        self.failing = Some((self.failures(now).map_or(now, |(first, _)| first), now));
+        let is_in_period = |event: Option<Instant>| event.is_some_and(|at| now - at < QUOTA_PERIOD);
+        let is_over_quota = kind == FailureKind::Throttled
+            && is_in_period(self.last_verdict)
+            && is_in_period(self.last_overlap);
+        self.failing = (!is_over_quota).then_some((self.failures(now).map_or(now, |(first, _)| first), now));
         let is_recent = |event: Option<Instant>| event.is_some_and(|at| now - at < PEAK_MEMORY);
         let is_overload = match kind {
             FailureKind::BadStatus | FailureKind::BadResponse => false,
-            FailureKind::Busy => {
+            FailureKind::Busy | FailureKind::Throttled => {
                 self.limit = (self.limit - 1).max(LIMIT_MIN);
-                is_recent(self.last_overlap) && !self.is_down(now)
+                is_over_quota || (is_recent(self.last_overlap) && !self.is_down(now))
             }
             FailureKind::Timeout | FailureKind::Unreachable => {
                 if call.is_overtaken {
@@ -241,4 +248,24 @@ impl Window {
 /// An exponentially weighted moving average.
 fn smooth(average: Duration, sample: Duration) -> Duration {
     (3 * average + sample) / 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exhausted_quota_is_an_overload_for_over_a_minute_and_then_a_failure() {
+        let (mut window, began) = (Window::new(Duration::from_secs(1)), Instant::now());
+        let group = GroupId::new("town").unwrap();
+        for ticket in [(); 2].map(|()| window.enqueue(&group, began).0) {
+            window.succeed(ticket, began);
+        }
+        let failed_after_s = (0..200).find(|second| {
+            let now = began + Duration::from_secs(*second);
+            let (ticket, _) = window.enqueue(&group, now);
+            !window.fail(ticket, 1, FailureKind::Throttled, now)
+        });
+        assert_eq!(failed_after_s, Some(75));
+    }
 }

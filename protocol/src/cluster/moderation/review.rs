@@ -92,8 +92,10 @@ pub enum FailureKind {
     BadStatus,
     /// The response was malformed or too large, or its rewrite exceeded a limit.
     BadResponse,
-    /// The status was 429 or 503, with which a receiver sheds load.
+    /// The status was 503: the receiver sheds load, or a proxy has lost it.
     Busy,
+    /// The status was 429: the receiver is alive, and has a rate limit or quota.
+    Throttled,
 }
 
 impl FailureKind {

@@ -153,7 +153,12 @@ async fn five_times_a_hooks_capacity_is_reviewed_at_nearly_that_capacity() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hung_or_dead_hook_triggers_on_failure_under_any_load() {
-    for failure in [FailureKind::Timeout, FailureKind::Unreachable, FailureKind::Busy] {
+    for failure in [
+        FailureKind::Timeout,
+        FailureKind::Unreachable,
+        FailureKind::Busy,
+        FailureKind::Throttled,
+    ] {
         for (rate, groups, timeouts) in [(1, 1, 1), (200, 1, 8), (200, 200, 8)] {
             let (unreviewed, longest) = Nodes::new(1, 0, 0, (0, failure))
                 .offer(rate, "town", groups)
