@@ -242,8 +242,11 @@ pub(crate) const CACHED_CATCH_UP_SUBSCRIBERS: usize = 100;
 /// The retry delay of a history read while the memory budget is exhausted: about one sweep, with jitter.
 pub(crate) const MEMORY_RETRY_MS: std::ops::Range<u32> = 500..2_000;
 
-/// The refusals that a sweep records while new connections are refused: enough for `ctl status` to report an overload at once.
-pub(crate) const MEMORY_REFUSALS_PER_SWEEP: u64 = 10;
+/// From this size, a send in progress counts towards the memory budget. Smaller ones are part of a connection's own memory.
+pub(crate) const CHARGED_SEND_BYTES_MIN: usize = 4 * 1024;
+
+/// The copies of such a send: the client's frame, the request to the core, and the feed's packets and event.
+pub(crate) const SEND_COPIES: usize = 4;
 
 /// How long one pass of a delivery round can wait and run before the edge counts as overloaded: two notice intervals.
 pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);

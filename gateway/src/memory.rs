@@ -2,7 +2,8 @@
 //!
 //! One meter counts every outgoing frame until it is freed, and its value determines the [`Pressure`]. Below half of the budget nothing
 //! is attributed to sessions, so deliveries stay cheap. From there on, each write counts in its session's [`SendWindow`], and rings shrink
-//! to an eighth. All memory above five eighths therefore belongs to known sessions, which either read it or are disconnected.
+//! to an eighth. All memory above five eighths therefore belongs to sends in progress, or to known sessions, which either read it or are
+//! disconnected.
 
 mod machine;
 mod window;
@@ -11,14 +12,14 @@ use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use throng_fanout::{Charge, Meter};
+use throng_fanout::{Charge, Meter, footprint};
 use throng_protocol::fair::Bounds;
 use throng_transport::overload::{Overloads, Queue};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::limits::{
-    BUDGET_PER_CATCH_UP_READ, CATCH_UP_QUEUE, MEMORY_REFUSALS_PER_SWEEP, SEND_WINDOW_CRITICAL,
+    BUDGET_PER_CATCH_UP_READ, CATCH_UP_QUEUE, CHARGED_SEND_BYTES_MIN, SEND_COPIES, SEND_WINDOW_CRITICAL,
     SEND_WINDOW_TIGHT, SHORTAGE_HOLD,
 };
 use crate::metrics::{MemoryCounts, gauge};
@@ -45,6 +46,8 @@ pub(crate) struct Memory {
     pub used: Meter,
     /// The part of `used` that rings hold.
     pub rings: Meter,
+    /// The part of `used` that sends in progress hold.
+    sends: Meter,
     /// Notified while the rings exceed [`Self::rings_max`].
     pub rings_full: Notify,
     /// Whether new connections are refused.
@@ -87,6 +90,7 @@ impl Memory {
             budget,
             used: Meter::default(),
             rings: Meter::default(),
+            sends: Meter::default(),
             rings_full: Notify::new(),
             refuses: watch::Sender::new(false),
             accounts: Mutex::default(),
@@ -127,9 +131,25 @@ impl Memory {
     /// Updates one ring's part of [`Self::rings`].
     pub fn resize_ring(&self, charge: &mut Charge, bytes: usize) {
         charge.resize(bytes);
+        self.check_rings();
+    }
+
+    fn check_rings(&self) {
         if self.rings.bytes() > self.rings_max() {
             self.rings_full.notify_one();
         }
+    }
+
+    /// Makes rings and send buffers leave room for a large send until its ack. Sends count up to three eighths, so that a slow core
+    /// alone cannot stop deliveries.
+    pub fn charge_send(&self, bytes: usize) -> Option<[Charge; 2]> {
+        (bytes >= CHARGED_SEND_BYTES_MIN).then(|| {
+            let room = self.eighths(3).saturating_sub(self.sends.bytes());
+            let bytes = footprint(0, SEND_COPIES * bytes).min(room);
+            let charges = [self.sends.charge(bytes), self.used.charge(bytes)];
+            self.check_rings();
+            charges
+        })
     }
 
     pub fn record_shortage(&self) {
@@ -161,12 +181,6 @@ impl Memory {
             return;
         }
         self.record_shortage();
-        // Stands for the connections that are refused until the next sweep.
-        self.overloads.record_many(
-            Queue::Memory,
-            None,
-            MEMORY_REFUSALS_PER_SWEEP * u64::from(is_critical),
-        );
         let mut stalled: Vec<Arc<Account>> = self.accounts.lock().iter().filter_map(Weak::upgrade).collect();
         stalled.retain(|account| account.check_stalled() && is_critical);
         stalled.sort_by_cached_key(|account| Reverse(account.bytes()));
@@ -176,8 +190,16 @@ impl Memory {
                 break;
             }
             used = used.saturating_sub(account.bytes());
-            self.metrics.disconnects.inc_by(account.disconnect().into());
+            if account.disconnect() {
+                self.metrics.disconnects.inc();
+                self.record_refusals(1);
+            }
         }
+    }
+
+    /// Counts connections that were refused or closed for lack of memory.
+    pub fn record_refusals(&self, count: u64) {
+        self.overloads.record_many(Queue::Memory, None, count);
     }
 
     fn register(&self, account: &Arc<Account>) {
@@ -194,5 +216,25 @@ impl Memory {
     pub fn observe(&self) {
         self.metrics.used.set(gauge(self.used.bytes()));
         self.metrics.pressure.set(self.pressure() as i64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_sends_take_room_from_buffers_but_cause_no_pressure_alone() {
+        let settings = GatewaySettings {
+            memory_budget_bytes: Some(8 << 20),
+            ..GatewaySettings::default()
+        };
+        let memory = Memory::new(&settings, MemoryCounts::default(), Overloads::default());
+        let sends = Vec::from_iter((0..100).map(|_| memory.charge_send(100_000)));
+        assert_eq!(memory.pressure(), Pressure::Calm);
+        let _buffers = memory.used.charge(3 << 20);
+        assert_eq!(memory.pressure(), Pressure::Critical);
+        drop(sends);
+        assert_eq!(memory.pressure(), Pressure::Calm);
     }
 }

@@ -9,9 +9,11 @@ use std::sync::Arc;
 
 use throng_protocol::message::Service;
 use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 
 use super::state::State;
 use super::workers::Workers;
+use crate::limits::MEMORY_SWEEP_INTERVAL;
 
 /// Announces each change of the edge's availability or of the list of other edges. One such task runs per cluster incarnation.
 pub(super) async fn keep(
@@ -21,9 +23,15 @@ pub(super) async fn keep(
 ) {
     let mut cut_off = state.upstream.cut_off();
     cut_off.mark_changed();
-    let mut is_full = state.live.channels.memory.refuses.subscribe();
-    let mut redirects = false;
+    let memory = &state.live.channels.memory;
+    let (mut is_full, mut redirects) = (memory.refuses.subscribe(), false);
+    let (mut ticks, mut refused) = (interval(MEMORY_SWEEP_INTERVAL), None::<u64>);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        // While memory is short, it is the cause of the port's refusals.
+        let total = workers.handshakes().refused;
+        memory.record_refusals(refused.map_or(0, |before| total.saturating_sub(before)));
+        refused = is_full.borrow().then_some(total);
         tokio::select! {
             Ok(()) = cut_off.changed() => {}
             Ok(()) = others.changed() => {}
@@ -31,6 +39,7 @@ pub(super) async fn keep(
                 workers.pause_new(redirects || *is_full.borrow());
                 continue;
             }
+            _ = ticks.tick(), if refused.is_some() => continue,
             else => return,
         }
         let serves = !*cut_off.borrow_and_update();

@@ -5,6 +5,7 @@ use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use rustc_hash::FxBuildHasher;
+use throng_fanout::Charge;
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::message::Message;
@@ -50,6 +51,14 @@ impl Requests {
             admitted.reservation = Some(reserved.map_err(|limited| admitted.refuse_read(limited))?);
         }
         Ok(Some(admitted))
+    }
+
+    /// Charges a large send to the memory budget.
+    pub fn charge_memory(&self, request: &ServerRequest) -> Option<[Charge; 2]> {
+        match request {
+            ServerRequest::Send(send) => self.context.live.channels.memory.charge_send(send.body.len()),
+            _ => None,
+        }
     }
 
     fn check_cache(&self, request: &ServerRequest, admitted: &Admitted) -> Result<(), Refused> {

@@ -68,6 +68,14 @@ async fn stalled_readers_that_fill_the_budget_are_disconnected_and_others_get_ev
     })
     .await;
     assert!(metric(&edge.metrics().await, "throng_gateway_memory_used_bytes") as usize <= BUDGET);
+    in_time("a counted refusal", async {
+        while !edge
+            .metrics()
+            .await
+            .contains(r#"shed_requests_total{queue="memory"}"#)
+        {}
+    })
+    .await;
     ann.subscribe(1, Some(0)).await;
     let closes = stalled
         .iter()
