@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
-use axum::http::{HeaderValue, header};
+use axum::http::{Extensions, HeaderValue, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt as _;
@@ -66,6 +66,14 @@ struct Slots {
 impl Slots {
     fn is_crowded(&self) -> bool {
         self.free.available_permits() <= self.spare
+    }
+
+    /// Holds back the refusal of an [`Excess`] call, unless its connection is needed.
+    async fn delay_excess(&self, response: &Extensions) {
+        let crowded = self.crowded.notified();
+        if response.get::<Excess>().is_some() && !self.is_crowded() {
+            let _ = timeout(CALL_QUEUE_WAIT, crowded).await;
+        }
     }
 }
 
@@ -150,10 +158,7 @@ async fn connection(handshake: TcpHandshake, router: Router, slots: Arc<Slots>, 
         let (slots, busy_until) = shared.clone();
         let respond = async move {
             let mut response: Response = response.await?;
-            let crowded = slots.crowded.notified();
-            if response.extensions().get::<Excess>().is_some() && !slots.is_crowded() {
-                let _ = timeout(CALL_QUEUE_WAIT, crowded).await;
-            }
+            slots.delay_excess(response.extensions()).await;
             *busy_until.lock() = Instant::now() + CROWDING_CHECK_INTERVAL;
             if slots.is_crowded() {
                 response
@@ -213,5 +218,29 @@ async fn with_timeout(request: Request, next: Next) -> Response {
     match timeout(REQUEST_TIMEOUT + long_poll, next.run(request)).await {
         Ok(response) => response,
         Err(_) => ApiError::too_slow().into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_refusal_of_an_excess_call_waits_and_only_while_connections_are_free() {
+        let excess = axum::Extension(Excess).into_response();
+        for (response, free, delay) in [
+            (&excess, 2, CALL_QUEUE_WAIT),
+            (&excess, 1, Duration::ZERO),
+            (&Response::default(), 2, Duration::ZERO),
+        ] {
+            let slots = Slots {
+                free: Arc::new(Semaphore::new(free)),
+                spare: 1,
+                crowded: Notify::new(),
+            };
+            let began = Instant::now();
+            slots.delay_excess(response.extensions()).await;
+            assert_eq!(began.elapsed(), delay);
+        }
     }
 }
