@@ -125,7 +125,9 @@ impl Waiting {
     fn report_trouble(&mut self, why: &str) {
         let readable = when::readable(why);
         match *self.state.borrow() {
-            State::Open { .. } => note(format_args!("waiting: the cluster is unavailable ({readable})")),
+            State::Open { .. } => note(format_args!(
+                "waiting: the cluster is unavailable or overloaded ({readable})"
+            )),
             _ => note(format_args!(
                 "waiting for an edge, one of {} ({readable})",
                 self.edges
