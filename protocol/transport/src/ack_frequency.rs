@@ -9,7 +9,10 @@
 //! had advertised the longer delay. That delay is then requested once, regardless of the round-trip time. If
 //! that frame is lost, the client acknowledges as it would without the extension. Invalid parameters, and
 //! those of clients without the extension, are left unchanged.
+//!
+//! A worker with many connections also [advertises](advertise_own_delay) a longer delay of its own.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Buf;
@@ -23,6 +26,25 @@ const MAX_ACK_DELAY: u64 = 0x0b;
 const MAX_ACK_DELAY_DEFAULT: u64 = 25;
 /// `min_ack_delay`, in microseconds. Its presence signals support for the extension.
 const MIN_ACK_DELAY: u64 = 0xff04_de1b;
+
+/// A worker advertises a millisecond of `max_ack_delay` for this many of its connections: less than one turn of each takes.
+const CONNECTIONS_PER_MS: u64 = 100;
+/// The longest advertised delay, in milliseconds. It adds to the time after which a client repeats a lone lost packet.
+const OWN_DELAY_MAX: u64 = 300;
+
+thread_local! {
+    /// The connections of the worker that is accepting a client. quinn-proto has no setting or argument for `max_ack_delay`.
+    pub(crate) static WORKER_CONNECTIONS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Adds a large worker's queuing delay to its own transport parameters, so that clients do not retransmit what is only waiting.
+/// quinn-proto always has the default, which it omits.
+pub(crate) fn advertise_own_delay(parameters: &mut Vec<u8>) {
+    let delay_ms = (WORKER_CONNECTIONS.take() as u64 / CONNECTIONS_PER_MS).min(OWN_DELAY_MAX);
+    if delay_ms > MAX_ACK_DELAY_DEFAULT {
+        put(parameters, MAX_ACK_DELAY, delay_ms);
+    }
+}
 
 /// The ACK frequency that a server requests from its clients.
 #[cfg(any(test, feature = "bare"))]
@@ -106,6 +128,17 @@ mod tests {
 
     fn read(encoded: &[u8]) -> TransportParameters {
         TransportParameters::read(Side::Server, &mut &*encoded).unwrap()
+    }
+
+    #[test]
+    fn only_a_worker_with_many_connections_advertises_a_longer_delay() {
+        for (connections, delay_ms) in [(0, 25), (2_500, 25), (10_000, 100), (1_000_000, 300)] {
+            let mut own = Vec::new();
+            read(&[]).write(&mut own);
+            WORKER_CONNECTIONS.set(connections);
+            advertise_own_delay(&mut own);
+            assert_eq!(read(&own), read(&sent(&[(MAX_ACK_DELAY, delay_ms)])));
+        }
     }
 
     #[test]

@@ -76,6 +76,7 @@ impl ServerCrypto {
     fn begin(self: Arc<Self>, params: &TransportParameters) -> Result<TlsSession, rustls::Error> {
         let mut parameters = Vec::new();
         params.write(&mut parameters);
+        crate::ack_frequency::advertise_own_delay(&mut parameters);
         let tls = ServerConnection::new(Arc::clone(&self.tls), Version::V1, parameters)?;
         let ack_delay = self
             .ack_delay

@@ -7,6 +7,7 @@
 //! tested against quinn. It only accepts connections; clients use quinn.
 
 mod accept_queue;
+mod backlog;
 mod batch;
 mod browser;
 mod carrier;
@@ -33,6 +34,7 @@ use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, Endpoint, Incoming, ServerConfig, Transmit};
 
 use accept_queue::AcceptQueue;
+use backlog::Backlog;
 pub(crate) use carrier::WorkerCarrier;
 use connection::{Connection, State};
 use ready::Ready;
@@ -88,6 +90,7 @@ struct Core {
     configs: Configs,
     /// Each attempt has the size of its first datagram.
     incoming: AcceptQueue<(Incoming, usize)>,
+    backlog: Backlog,
     responses: VecDeque<(Transmit, Vec<u8>)>,
     /// The tasks that wait in `accept`.
     acceptors: Vec<Waker>,
@@ -112,6 +115,7 @@ impl Core {
             port,
             configs,
             incoming: AcceptQueue::new(),
+            backlog: Backlog::default(),
             responses: VecDeque::new(),
             acceptors: Vec::new(),
             idlers: Vec::new(),

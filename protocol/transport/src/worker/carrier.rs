@@ -221,6 +221,7 @@ impl Shared {
             core.endpoint.ignore(incoming);
             return None;
         }
+        crate::ack_frequency::WORKER_CONNECTIONS.set(core.open);
         match core.endpoint.accept(incoming, now, &mut content, None) {
             Ok((key, quic)) => {
                 let connection =

@@ -17,14 +17,19 @@ use quinn_proto::DatagramEvent;
 use tokio::io::Interest;
 use tokio::time::{Sleep, sleep_until};
 
+use super::backlog::Datagram;
 use super::batch::{Batch, Outlet};
 use super::connection::Connection;
 use super::probe_budget::ProbeBudget;
 use super::timers::Timers;
 use super::{Core, Shared};
 
-/// The maximum number of receive calls per poll, before connections are driven. On Linux that is 128 datagrams, or more with GRO.
+/// The receive calls per poll whose datagrams are handled at once. On Linux that is 128 datagrams, or more with GRO.
 const RECEIVES: usize = 4;
+/// The further calls if the socket is still not empty. Their datagrams wait in the [backlog](super::backlog).
+const READ_AHEAD: usize = 60;
+/// Reading ahead ends after this many datagrams that did not wait, so that a flood of handshakes or junk cannot starve the connections.
+const HANDLED_MAX: usize = 2 * RECEIVES * BATCH_SIZE;
 /// The maximum number of connections driven before yielding to the thread's other tasks: about a millisecond of work.
 const TURNS: usize = 256;
 /// The receive buffer per datagram: the maximum UDP payload advertised to peers.
@@ -68,7 +73,12 @@ impl Driver {
 
     /// Receives datagrams; returns whether more may be pending.
     fn receive(&mut self, context: &mut Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
-        for _ in 0..RECEIVES {
+        let mut handled = 0;
+        for call in 0..RECEIVES + READ_AHEAD {
+            core.backlog.is_filling = call >= RECEIVES;
+            if core.backlog.is_filling && (handled >= HANDLED_MAX || !core.backlog.has_room(core.open)) {
+                break;
+            }
             if self.outlet.io.poll_recv_ready(context)?.is_pending() {
                 return Ok(false);
             }
@@ -91,12 +101,13 @@ impl Driver {
             };
             for (meta, buffer) in metas.iter().zip(self.inbox.chunks_exact(stride)).take(received) {
                 for datagram in buffer[..meta.len].chunks(meta.stride.max(1)) {
-                    let router = &self.shared.router;
+                    let (router, waiting) = (&self.shared.router, core.backlog.bytes());
                     match router.forward_target(datagram) {
                         None => core.datagram(now, meta, BytesMut::from(datagram)),
                         // A full inbox drops the datagram, as a full socket buffer would.
                         Some(owner) => drop(router.forward(owner, *meta, datagram)),
                     }
+                    handled += usize::from(core.backlog.bytes() <= waiting);
                 }
             }
         }
@@ -128,6 +139,7 @@ impl Driver {
                 return Ok(notified);
             };
             let key = connection.key.0;
+            core.handle_backlog(key);
             let segments = self.outlet.segments();
             let Some(driven) = connection.drive(now, &mut core.endpoint, &mut self.batch, segments) else {
                 continue;
@@ -204,6 +216,7 @@ impl Driver {
     fn work(&mut self, context: &mut Context<'_>, core: &mut Core) -> io::Result<bool> {
         let now = super::now();
         let mut more = self.receive(context, core, now)?;
+        core.backlog.is_filling = false;
         self.receive_forwarded(core, now);
         self.expire(core, now);
         match self.send(context, core, now) {
@@ -267,6 +280,17 @@ fn is_transient(error: &io::Error) -> bool {
 }
 
 impl Core {
+    /// Passes a connection's waiting datagrams to it.
+    fn handle_backlog(&mut self, key: usize) {
+        if let Some(waiting) = self.backlog.take(key)
+            && let Some(connection) = self.connection(key)
+        {
+            for Datagram { event, from, bytes } in waiting {
+                connection.handle(event, from, bytes);
+            }
+        }
+    }
+
     /// Passes a datagram to the endpoint, and dispatches the resulting event.
     fn datagram(&mut self, now: Instant, meta: &RecvMeta, data: BytesMut) {
         let ecn = meta
@@ -288,8 +312,15 @@ impl Core {
         }
         match event {
             Some(DatagramEvent::ConnectionEvent(key, event)) => {
-                if let Some(connection) = self.connection(key.0) {
-                    connection.handle(event, meta.addr, bytes);
+                let (key, from) = (key.0, meta.addr);
+                if !self.backlog.accepts(key) {
+                    self.handle_backlog(key);
+                    if let Some(connection) = self.connection(key) {
+                        connection.handle(event, from, bytes);
+                    }
+                } else if let Some(connection) = self.connection(key) {
+                    connection.schedule();
+                    self.backlog.push(key, Datagram { event, from, bytes });
                 }
             }
             Some(DatagramEvent::NewConnection(incoming)) => self.enqueue_incoming(now, incoming, bytes),

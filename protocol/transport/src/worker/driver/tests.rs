@@ -1,6 +1,5 @@
 //! Tests that step a driver manually, with explicit times.
 
-use std::net::SocketAddr;
 use std::task::Waker;
 
 use quinn_proto::{ClientConfig, Endpoint, EndpointConfig};
@@ -18,6 +17,7 @@ struct Stage {
     driver: Driver,
     shared: Arc<Shared>,
     client: Endpoint,
+    client_socket: std::net::UdpSocket,
     config: ClientConfig,
 }
 
@@ -40,14 +40,14 @@ impl Stage {
             driver: Driver::new(Arc::clone(&shared), outlet),
             shared,
             client: Endpoint::new(config, None, true, None),
+            client_socket: std::net::UdpSocket::bind("127.0.0.1:0").unwrap(),
             config: ClientConfig::new(Trust::ca_file(&files.ca).unwrap().crypto()),
         }
     }
 
-    /// Delivers a new client's first datagram.
-    fn dial(&mut self, now: Instant) {
-        // Nothing is sent, so no socket needs this address.
-        let addr = SocketAddr::from(([127, 0, 0, 1], 9));
+    /// Delivers a new client's first datagram, and returns it.
+    fn dial(&mut self, now: Instant) -> Vec<u8> {
+        let addr = self.client_socket.local_addr().unwrap();
         let connecting = self.client.connect(now, self.config.clone(), addr, "localhost");
         let (_, mut client) = connecting.unwrap();
         let mut data = Vec::new();
@@ -59,6 +59,7 @@ impl Stage {
         };
         let mut core = self.shared.core.lock();
         core.datagram(now, &meta, BytesMut::from(&data[..]));
+        data
     }
 
     fn accept(&self, now: Instant) -> Option<Arc<Connection>> {
@@ -108,14 +109,45 @@ async fn expired_attempts_get_no_handshake_and_the_shortened_queue_sheds_new_one
     let (mut stage, now) = (Stage::new(), crate::worker::now());
     let shed = |stage: &Stage| stage.shared.core.lock().port.shed.load(Ordering::Relaxed);
     let later = now + ACCEPT_WAIT_MAX * 2;
-    (0..10).for_each(|_| stage.dial(now));
-    (0..5).for_each(|_| stage.dial(later));
+    (0..10).for_each(|_| drop(stage.dial(now)));
+    (0..5).for_each(|_| drop(stage.dial(later)));
     assert_eq!(std::iter::from_fn(|| stage.accept(later)).count(), 5);
     assert_eq!(shed(&stage), 10);
 
     // Each of the five prompt handshakes has made room for one more.
-    (0..30).for_each(|_| stage.dial(later));
+    (0..30).for_each(|_| drop(stage.dial(later)));
     assert_eq!(shed(&stage), 30);
     assert_eq!(std::iter::from_fn(|| stage.accept(later)).count(), 10);
     stage.connect(later);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn datagrams_that_are_read_ahead_share_their_connections_next_turn_up_to_a_bound() {
+    let (mut stage, now) = (Stage::new(), crate::worker::now());
+    let data = stage.dial(now);
+    let connection = stage.accept(now).unwrap();
+    let handled = || connection.state().quic.stats().udp_rx.datagrams;
+    stage.turn(now);
+    let (direct, worker) = (
+        (RECEIVES * BATCH_SIZE) as u64,
+        stage.driver.outlet.io.local_addr().unwrap(),
+    );
+    for (copies, at_once) in [(direct + 7, direct), (direct + 20, direct + 17)] {
+        let before = handled();
+        for _ in 0..copies {
+            stage.client_socket.send_to(&data, worker).unwrap();
+        }
+        stage.driver.outlet.io.readable().await.unwrap();
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(
+            !stage
+                .driver
+                .receive(context, &mut stage.shared.core.lock(), now)
+                .unwrap()
+        );
+        assert_eq!(handled() - before, at_once);
+        stage.turn(now);
+        assert_eq!(handled() - before, copies);
+    }
 }
