@@ -6,7 +6,7 @@ use rand::Rng as _;
 use tokio::time::Instant;
 
 /// Retries are invited at this multiple of the throughput, so that an underestimate does not leave the resource idle.
-const OVERBOOKING: f64 = 2.0;
+const OVERBOOKING: f64 = 3.0;
 
 /// The delay without a backlog.
 const DELAY_MIN: Duration = Duration::from_millis(200);
@@ -52,7 +52,7 @@ mod tests {
         let (mut pacer, start) = (RetryPacer::default(), Instant::now());
         for (second, cost, delay_ms) in [
             (0, 0, 200),
-            (0, 800, 4_200),
+            (0, 1_200, 4_200),
             (3, 0, 1_200),
             (3, 99_999, 10_000),
             (13, 0, 200),

@@ -39,6 +39,9 @@ const LIGHT_MISSES_MAX: u32 = 3;
 /// The factor on the window of a round that missed the target.
 const DECREASE: f64 = 0.9;
 
+/// The factor per round on the highest recent window: about a tenth per second.
+const RECENT_DECAY: f32 = 0.97;
+
 /// A window that has been mostly unused for this long is no longer a measurement, and starts again.
 const VALIDITY: Duration = Duration::from_secs(5);
 
@@ -54,6 +57,8 @@ pub(super) struct Window {
     /// The load and the latency of the round since which the latency has been steady above the target.
     first_miss: Option<(f64, Duration)>,
     light_misses: u32,
+    /// A decaying maximum of `limit`.
+    recent_limit: f32,
     /// When a quarter of the window was last in use.
     used: Instant,
 }
@@ -85,6 +90,7 @@ impl Window {
             round: Round::default(),
             first_miss: None,
             light_misses: 0,
+            recent_limit: 0.0,
             used: now,
         }
     }
@@ -100,9 +106,10 @@ impl Window {
             .saturating_sub(DELAY_PER_DOUBLING * doublings)
     }
 
-    /// The cost that completes per second while the window is full.
+    /// The cost that completes per second while the window is full. It outlasts a short stall, because a retry that is put off for too
+    /// long cannot be called back.
     pub fn throughput(&self) -> f64 {
-        self.limit as f64 / self.target().as_secs_f64()
+        f64::from(self.recent_limit).max(self.limit as f64) / self.target().as_secs_f64()
     }
 
     /// Returns the cost that is ahead of the request.
@@ -113,7 +120,7 @@ impl Window {
             self.used = now;
         } else if now - self.used > VALIDITY {
             self.limit = self.initial.max(2 * ahead).min(self.limit_max);
-            self.used = now;
+            (self.used, self.recent_limit) = (now, 0.0);
         }
         ahead
     }
@@ -140,6 +147,7 @@ impl Window {
     }
 
     fn adapt(&mut self, round: &Round) {
+        self.recent_limit = (self.recent_limit * RECENT_DECAY).max(self.limit as f32);
         let load = round.load_sum as f64 / round.cost as f64;
         let latency = Duration::from_secs_f64(round.latency_sum / round.cost as f64);
         let is_light = round.ahead_max <= LIGHT_LOAD.max(self.limit_min);
@@ -270,6 +278,19 @@ mod tests {
         model.run(60, 400, 1);
         let (_, queuing_ms) = model.run(60, 400, 1);
         assert!(queuing_ms < 1_000, "{queuing_ms} ms");
+    }
+
+    #[test]
+    fn the_estimated_throughput_outlasts_a_stall_and_follows_a_slower_server() {
+        let mut model = Model::new();
+        model.run(5, 1_000, 1);
+        model.busy_until += Duration::from_secs(1);
+        while model.windows[0].limit > 200 {
+            model.run(1, 500, 1);
+        }
+        assert!(model.windows[0].throughput() > 800.0);
+        model.run(20, 500, 1);
+        assert!(model.windows[0].throughput() < 600.0);
     }
 
     #[test]
