@@ -40,6 +40,9 @@ const OURS: &str = "throng";
 /// The name of the faster layout of JetStream at each number of writers. `jetstream-N` is the layout with N streams.
 const JETSTREAM: &str = "jetstream";
 
+/// The names of the figures that get a ratio.
+const COMPARED: [&str; 4] = ["commits_per_s", "latency", "cpu", "cores_cpu"];
+
 /// By peer and figure.
 type Ratios = BTreeMap<String, BTreeMap<String, f64>>;
 
@@ -183,6 +186,9 @@ struct Row {
     load_us: f64,
     /// The bytes that the core nodes write per message; only for throng.
     written_bytes: Option<f64>,
+    /// The [`COMPARED`] figures of each round.
+    #[serde(skip)]
+    rounds: Vec<[f64; 4]>,
 }
 
 #[derive(Debug, Serialize)]
@@ -453,6 +459,12 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
                 edge_us: all(|sample| sample.edge_us).median,
                 load_us: all(|sample| sample.load_us).median,
                 written_bytes: (!written.is_empty()).then(|| spread(written).median),
+                rounds: of_row()
+                    .map(|sample| {
+                        let cores_us = sample.servers_us - sample.edge_us;
+                        [sample.acked_per_s, sample.p50_ms, sample.servers_us, cores_us]
+                    })
+                    .collect(),
             });
         }
     }
@@ -482,7 +494,8 @@ fn add_faster_jetstream(rows: &mut Vec<Row>, subjects: &[Subject], clients: &[us
     }
 }
 
-/// The first system's figures divided by those of each other system.
+/// The first system's figures divided by those of each other system: the median of the rounds' ratios, in which a drift of the
+/// machine's speed cancels out.
 fn ratios(rows: &[Row]) -> Ratios {
     let mut ratios = Ratios::new();
     let Some(first) = rows.first() else {
@@ -494,13 +507,10 @@ fn ratios(rows: &[Row]) -> Ratios {
             continue;
         };
         let of_system = ratios.entry(row.system.clone()).or_default();
-        for (figure, ours, theirs) in [
-            ("commits_per_s", ours.acked_per_s, row.acked_per_s),
-            ("latency", ours.p50_ms, row.p50_ms),
-            ("cpu", ours.servers_us, row.servers_us),
-            ("cores_cpu", ours.cores_us, row.cores_us),
-        ] {
-            of_system.insert(format!("{figure}_{}", row.clients), ours.median / theirs.median);
+        for (index, figure) in COMPARED.iter().enumerate() {
+            let pairs = ours.rounds.iter().zip(&row.rounds);
+            let ratio = spread(pairs.map(|(ours, theirs)| ours[index] / theirs[index]).collect());
+            of_system.insert(format!("{figure}_{}", row.clients), ratio.median);
         }
     }
     ratios
@@ -560,11 +570,11 @@ mod tests {
     }
 
     #[test]
-    fn ratios_compare_medians_at_the_same_number_of_writers() {
+    fn ratios_compare_the_same_round_at_the_same_number_of_writers() {
         let systems = ["throng", "etcd"].map(str::to_owned);
-        let mut samples = vec![sample("etcd", 1, 500.0), sample("etcd", 64, 1_000.0)];
-        for rate in [900.0, 2_000.0, 5_000.0] {
-            samples.push(sample("throng", 64, rate));
+        let mut samples = vec![sample("etcd", 1, 500.0)];
+        for (ours, theirs) in [(1_000.0, 500.0), (900.0, 1_000.0), (4_000.0, 2_000.0)] {
+            samples.extend([sample("throng", 64, ours), sample("etcd", 64, theirs)]);
         }
         samples.push(sample("throng", 1, 250.0));
         let ratios = ratios(&rows(&systems, &[1, 64], &samples));
