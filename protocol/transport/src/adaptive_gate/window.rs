@@ -251,7 +251,7 @@ mod tests {
             model.run(15, rate, delay_ms);
             let (utilisation, queuing_ms) = model.run(3, rate, delay_ms);
             assert!(
-                utilisation > 0.95 && queuing_ms < 400,
+                utilisation > 0.95 && queuing_ms < 350,
                 "{rate}/s, {delay_ms} ms: {utilisation}, {queuing_ms} ms"
             );
         }
