@@ -24,8 +24,6 @@ pub(super) struct Datagram {
 
 #[derive(Default)]
 pub(super) struct Backlog {
-    /// Whether the worker is reading ahead, so that new datagrams wait here.
-    pub is_filling: bool,
     /// By connection key, oldest first.
     waiting: HashMap<usize, Vec<Datagram>>,
     bytes: usize,
@@ -40,9 +38,9 @@ impl Backlog {
         self.bytes < BYTES_MIN + BYTES_PER_CONNECTION * connections
     }
 
-    /// Whether a connection's next datagram should wait.
+    /// Whether a connection's next datagram can wait.
     pub fn accepts(&self, key: usize) -> bool {
-        self.is_filling && self.waiting.get(&key).map_or(0, Vec::len) < CONNECTION_DATAGRAMS_MAX
+        self.waiting.get(&key).map_or(0, Vec::len) < CONNECTION_DATAGRAMS_MAX
     }
 
     pub fn push(&mut self, key: usize, datagram: Datagram) {

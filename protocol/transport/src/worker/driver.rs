@@ -75,8 +75,8 @@ impl Driver {
     fn receive(&mut self, context: &mut Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
         let mut handled = 0;
         for call in 0..RECEIVES + READ_AHEAD {
-            core.backlog.is_filling = call >= RECEIVES;
-            if core.backlog.is_filling && (handled >= HANDLED_MAX || !core.backlog.has_room(core.open)) {
+            let is_ahead = call >= RECEIVES;
+            if is_ahead && (handled >= HANDLED_MAX || !core.backlog.has_room(core.open)) {
                 break;
             }
             if self.outlet.io.poll_recv_ready(context)?.is_pending() {
@@ -103,7 +103,7 @@ impl Driver {
                 for datagram in buffer[..meta.len].chunks(meta.stride.max(1)) {
                     let (router, waiting) = (&self.shared.router, core.backlog.bytes());
                     match router.forward_target(datagram) {
-                        None => core.datagram(now, meta, BytesMut::from(datagram)),
+                        None => core.datagram(now, meta, BytesMut::from(datagram), is_ahead),
                         // A full inbox drops the datagram, as a full socket buffer would.
                         Some(owner) => drop(router.forward(owner, *meta, datagram)),
                     }
@@ -120,7 +120,7 @@ impl Driver {
             return;
         }
         for handed in self.shared.router.take() {
-            core.datagram(now, &handed.meta, handed.data);
+            core.datagram(now, &handed.meta, handed.data, false);
         }
     }
 
@@ -216,7 +216,6 @@ impl Driver {
     fn work(&mut self, context: &mut Context<'_>, core: &mut Core) -> io::Result<bool> {
         let now = super::now();
         let mut more = self.receive(context, core, now)?;
-        core.backlog.is_filling = false;
         self.receive_forwarded(core, now);
         self.expire(core, now);
         match self.send(context, core, now) {
@@ -291,8 +290,8 @@ impl Core {
         }
     }
 
-    /// Passes a datagram to the endpoint, and dispatches the resulting event.
-    fn datagram(&mut self, now: Instant, meta: &RecvMeta, data: BytesMut) {
+    /// Passes a datagram to the endpoint, and dispatches the resulting event. One that was read ahead may wait in the backlog.
+    fn datagram(&mut self, now: Instant, meta: &RecvMeta, data: BytesMut, is_ahead: bool) {
         let ecn = meta
             .ecn
             .and_then(|ecn| quinn_proto::EcnCodepoint::from_bits(ecn as u8));
@@ -313,7 +312,7 @@ impl Core {
         match event {
             Some(DatagramEvent::ConnectionEvent(key, event)) => {
                 let (key, from) = (key.0, meta.addr);
-                if !self.backlog.accepts(key) {
+                if !is_ahead || !self.backlog.accepts(key) {
                     self.handle_backlog(key);
                     if let Some(connection) = self.connection(key) {
                         connection.handle(event, from, bytes);
