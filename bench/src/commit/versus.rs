@@ -509,8 +509,11 @@ fn ratios(rows: &[Row]) -> Ratios {
         let of_system = ratios.entry(row.system.clone()).or_default();
         for (index, figure) in COMPARED.iter().enumerate() {
             let pairs = ours.rounds.iter().zip(&row.rounds);
-            let ratio = spread(pairs.map(|(ours, theirs)| ours[index] / theirs[index]).collect());
-            of_system.insert(format!("{figure}_{}", row.clients), ratio.median);
+            let mut each = Vec::from_iter(pairs.map(|(ours, theirs)| ours[index] / theirs[index]));
+            each.sort_by(f64::total_cmp);
+            // `spread` takes the upper of two middle values, which would favour one system. There is at least one round.
+            let median = each[(each.len() - 1) / 2].midpoint(each[each.len() / 2]);
+            of_system.insert(format!("{figure}_{}", row.clients), median);
         }
     }
     ratios
@@ -573,7 +576,7 @@ mod tests {
     fn ratios_compare_the_same_round_at_the_same_number_of_writers() {
         let systems = ["throng", "etcd"].map(str::to_owned);
         let mut samples = vec![sample("etcd", 1, 500.0)];
-        for (ours, theirs) in [(1_000.0, 500.0), (900.0, 1_000.0), (4_000.0, 2_000.0)] {
+        for (ours, theirs) in [(1_500.0, 500.0), (1_000.0, 1_000.0)] {
             samples.extend([sample("throng", 64, ours), sample("etcd", 64, theirs)]);
         }
         samples.push(sample("throng", 1, 250.0));
