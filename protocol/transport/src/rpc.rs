@@ -12,6 +12,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use throng_protocol::cluster::NEWEST_VERSION;
@@ -33,6 +34,8 @@ const BATCH_BYTES: usize = 1024 * 1024;
 const STARTS_PER_TURN: usize = 128;
 /// Bytes of a correlation id.
 const ID_BYTES: usize = 8;
+/// The longest [`Header`]: a correlation id and a deadline.
+const HEADER_BYTES_MAX: usize = ID_BYTES + 10;
 /// Response status: the handler's payload follows.
 const ANSWERED: u8 = 0;
 /// Response status: the handler panicked or its payload is too large.
@@ -55,6 +58,26 @@ pub enum RpcError {
     /// The request is over [`RPC_PAYLOAD_BYTES_MAX`]; nothing was sent.
     #[error("a request of {0} bytes is over the limit of {RPC_PAYLOAD_BYTES_MAX}")]
     TooLarge(usize),
+}
+
+/// The fields before a payload, kept apart so that adding one does not copy the payload.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Header {
+    /// Filled from the end.
+    buffer: [u8; HEADER_BYTES_MAX],
+    length: usize,
+}
+
+impl Header {
+    pub fn prepend<const N: usize>(mut self, field: [u8; N]) -> Self {
+        self.length += N;
+        self.buffer[HEADER_BYTES_MAX - self.length..][..N].copy_from_slice(&field);
+        self
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.buffer[HEADER_BYTES_MAX - self.length..]
+    }
 }
 
 /// The calling end of a lane. Clones share it.
@@ -87,7 +110,7 @@ struct Waiter {
 }
 
 struct Shared {
-    queue: mpsc::Sender<(u64, Bytes)>,
+    queue: mpsc::Sender<(u64, Header, Bytes)>,
     permits: Arc<Semaphore>,
     opened: Instant,
     next: AtomicU64,
@@ -156,16 +179,18 @@ impl RpcClient {
 
     /// Queues a request. Cancel-safe.
     pub async fn send(&self, payload: Bytes) -> Result<PendingCall, RpcError> {
-        self.send_with(payload, None).await
+        self.send_with(Header::default(), payload, None).await
     }
 
     pub(crate) async fn send_with(
         &self,
+        header: Header,
         payload: Bytes,
         hook: Option<ResponseHook>,
     ) -> Result<PendingCall, RpcError> {
-        if payload.len() > RPC_PAYLOAD_BYTES_MAX {
-            return Err(RpcError::TooLarge(payload.len()));
+        let bytes = header.length + payload.len();
+        if bytes > RPC_PAYLOAD_BYTES_MAX {
+            return Err(RpcError::TooLarge(bytes));
         }
         let shared = &self.shared;
         let permit = Arc::clone(&shared.permits).acquire_owned().await;
@@ -185,7 +210,7 @@ impl RpcClient {
             .as_mut()
             .ok_or(RpcError::Lost)?
             .insert(id, waiter);
-        place.send((id, payload));
+        place.send((id, header, payload));
         Ok(PendingCall {
             client: self.clone(),
             response,
@@ -251,7 +276,7 @@ async fn after_ready_tasks() {
 async fn write_requests(
     shared: Arc<Shared>,
     mut writer: LaneWriter,
-    mut queued: mpsc::Receiver<(u64, Bytes)>,
+    mut queued: mpsc::Receiver<(u64, Header, Bytes)>,
 ) {
     while let Some(first) = queued.recv().await {
         // Let other ready callers enqueue first, so that their requests share the packet.
@@ -259,7 +284,7 @@ async fn write_requests(
         let mut chunks = Chunks::default();
         let mut bytes = 0;
         let mut next = Some(first);
-        while let Some((id, payload)) = next {
+        while let Some((id, header, payload)) = next {
             // Skip requests whose callers have given up.
             let wanted = shared
                 .waiting
@@ -270,7 +295,7 @@ async fn write_requests(
             if wanted {
                 bytes += payload.len();
                 chunks
-                    .push(&id.to_be_bytes(), &payload)
+                    .push(header.prepend(id.to_be_bytes()).bytes(), &payload)
                     .expect("invariant: `send_with` has checked the size");
             } else {
                 shared.remove(id);
@@ -329,6 +354,20 @@ pub enum ServeError {
 /// when the lane fails or this future is dropped. If a handler panics, its caller gets
 /// [`RpcError::Failed`].
 pub async fn serve_rpc<H, F>(
+    writer: LaneWriter,
+    reader: LaneReader,
+    handler: H,
+    max_concurrent: usize,
+) -> Result<(), ServeError>
+where
+    H: Fn(Bytes) -> F,
+    F: Future<Output = Bytes> + Send + 'static,
+{
+    let handler = move |request| handler(request).map(|response| (Header::default(), response));
+    serve_with_headers(writer, reader, handler, max_concurrent).await
+}
+
+pub(crate) async fn serve_with_headers<H, F>(
     mut writer: LaneWriter,
     mut reader: LaneReader,
     handler: H,
@@ -336,7 +375,7 @@ pub async fn serve_rpc<H, F>(
 ) -> Result<(), ServeError>
 where
     H: Fn(Bytes) -> F,
-    F: Future<Output = Bytes> + Send + 'static,
+    F: Future<Output = (Header, Bytes)> + Send + 'static,
 {
     let mut running = Running::default();
     let (mut reading, mut started) = (true, 0);
@@ -377,13 +416,13 @@ where
 /// The running handlers.
 #[derive(Default)]
 struct Running {
-    tasks: JoinSet<Bytes>,
+    tasks: JoinSet<(Header, Bytes)>,
     /// The correlation id of each task, kept here because a task that panics returns nothing.
     ids: FxHashMap<task::Id, u64>,
 }
 
 impl Running {
-    fn start(&mut self, id: u64, answer: impl Future<Output = Bytes> + Send + 'static) {
+    fn start(&mut self, id: u64, answer: impl Future<Output = (Header, Bytes)> + Send + 'static) {
         let task = self.tasks.spawn(answer);
         self.ids.insert(task.id(), id);
     }
@@ -391,7 +430,7 @@ impl Running {
     /// Appends a finished handler's response to a batch, and returns the payload size.
     fn answer(
         &mut self,
-        done: Result<(task::Id, Bytes), JoinError>,
+        done: Result<(task::Id, (Header, Bytes)), JoinError>,
         chunks: &mut Chunks,
     ) -> Result<usize, LaneWriteError> {
         let (task, answer) = match done {
@@ -402,20 +441,23 @@ impl Running {
             return Ok(0);
         };
         let answer = match answer {
-            Ok(answer) if answer.len() > RPC_PAYLOAD_BYTES_MAX => Err(format!("{} bytes", answer.len())),
+            Ok((header, answer)) if header.length + answer.len() > RPC_PAYLOAD_BYTES_MAX => {
+                Err(format!("{} bytes", answer.len()))
+            }
             answer => answer,
         };
-        let mut head = [ANSWERED; ID_BYTES + 1];
-        head[..ID_BYTES].copy_from_slice(&id.to_be_bytes());
-        let answer = answer.unwrap_or_else(|reason| {
+        let status = if answer.is_ok() { ANSWERED } else { FAILED };
+        let (header, answer) = answer.unwrap_or_else(|reason| {
             tracing::error!(
                 reason,
                 "a request handler panicked or returned an oversized response"
             );
-            head[ID_BYTES] = FAILED;
-            Bytes::new()
+            (Header::default(), Bytes::new())
         });
-        chunks.push(&head, &answer)?;
+        chunks.push(
+            header.prepend([status]).prepend(id.to_be_bytes()).bytes(),
+            &answer,
+        )?;
         Ok(answer.len())
     }
 }

@@ -1,13 +1,13 @@
 //! Deadline propagation and load feedback for the RPCs of clients' work, on the [work lane](throng_protocol::cluster::WORK_LANE).
 //!
-//! A request ends with `u64 sent · u16 time to live`, and its response with `u16 feedback`, all big endian and in milliseconds. `sent`
+//! A request begins with `u64 sent · u16 time to live`, and its response with `u16 feedback`, all big endian and in milliseconds. `sent`
 //! is on the lane's own clock. The server compares it with the fastest recent transit, as LEDBAT does, so it knows how long a request
 //! has queued without synchronised clocks.
 
 use std::cell::Cell;
 use std::time::Duration;
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, Bytes};
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use throng_protocol::cluster::WORK_SINCE;
@@ -15,10 +15,7 @@ use tokio::time::Instant;
 
 use crate::adaptive_gate::{Feedback, Ticket};
 use crate::cluster::{LaneReader, LaneWriter};
-use crate::rpc::{PendingCall, RpcClient, RpcError, ServeError, serve_rpc};
-
-const DEADLINE_BYTES: usize = 10;
-const FEEDBACK_BYTES: usize = 2;
+use crate::rpc::{Header, PendingCall, RpcClient, RpcError, ServeError, serve_with_headers};
 
 /// Feedback values. Lower ones are the time of [`external`] waits.
 const CONGESTED: u16 = u16::MAX;
@@ -40,19 +37,20 @@ struct Handling {
 /// Sends a request on a work lane. The ticket is held until the peer responds or the lane is lost, even if the call is dropped.
 pub async fn send(
     client: &RpcClient,
-    mut payload: Bytes,
+    payload: Bytes,
     deadline: Instant,
     ticket: Option<Ticket>,
 ) -> Result<PendingCall, RpcError> {
-    let has_trailers = client.version() >= WORK_SINCE;
-    if has_trailers {
-        let (now, mut request) = (Instant::now(), BytesMut::from(payload));
-        request.put_i64(millis(now - client.opened()));
-        request.put_u16(u16::try_from(millis(deadline - now)).unwrap_or(u16::MAX));
-        payload = request.freeze();
+    let (has_headers, mut header) = (client.version() >= WORK_SINCE, Header::default());
+    if has_headers {
+        let now = Instant::now();
+        let time_to_live = u16::try_from(millis(deadline - now)).unwrap_or(u16::MAX);
+        header = header
+            .prepend(time_to_live.to_be_bytes())
+            .prepend(millis(now - client.opened()).to_be_bytes());
     }
     let on_response = move |response: &mut Bytes| {
-        let feedback = match has_trailers {
+        let feedback = match has_headers {
             true => take_feedback(response),
             false => Feedback::SERVED,
         };
@@ -60,10 +58,12 @@ pub async fn send(
             ticket.finish(feedback);
         }
     };
-    client.send_with(payload, Some(Box::new(on_response))).await
+    client
+        .send_with(header, payload, Some(Box::new(on_response)))
+        .await
 }
 
-/// Like [`serve_rpc`], for a work lane. A handler should refuse its request once no time is [`remaining`].
+/// Like [`crate::serve_rpc`], for a work lane. A handler should refuse its request once no time is [`remaining`].
 pub async fn serve<H, F>(
     writer: LaneWriter,
     reader: LaneReader,
@@ -82,7 +82,7 @@ where
         };
         CURRENT.scope(handling, handler(request).map(with_feedback))
     };
-    serve_rpc(writer, reader, handler, max_concurrent).await
+    serve_with_headers(writer, reader, handler, max_concurrent).await
 }
 
 /// The time for which the caller of the current request still waits; `None` if the task handles no request with a deadline.
@@ -113,30 +113,25 @@ impl Drop for ExternalWait {
     }
 }
 
-fn with_feedback(response: Bytes) -> Bytes {
-    let mut response = BytesMut::from(response);
-    response.put_u16(match CURRENT.with(|request| request.feedback.get()) {
+fn with_feedback(response: Bytes) -> (Header, Bytes) {
+    let feedback = match CURRENT.with(|request| request.feedback.get()) {
         Feedback::Served { external } => {
             u16::try_from(millis(external)).map_or(INCONCLUSIVE, |ms| ms.min(INCONCLUSIVE))
         }
         Feedback::Congested => CONGESTED,
         Feedback::Inconclusive => INCONCLUSIVE,
-    });
-    response.freeze()
+    };
+    (Header::default().prepend(feedback.to_be_bytes()), response)
 }
 
 fn take_feedback(response: &mut Bytes) -> Feedback {
-    match take_trailer(response, FEEDBACK_BYTES).map(|mut trailer| trailer.get_u16()) {
+    match response.try_get_u16().ok() {
         None | Some(INCONCLUSIVE) => Feedback::Inconclusive,
         Some(CONGESTED) => Feedback::Congested,
         Some(ms) => Feedback::Served {
             external: Duration::from_millis(ms.into()),
         },
     }
-}
-
-fn take_trailer(frame: &mut Bytes, bytes: usize) -> Option<Bytes> {
-    Some(frame.split_off(frame.len().checked_sub(bytes)?))
 }
 
 fn millis(time: Duration) -> i64 {
@@ -161,12 +156,12 @@ impl Transit {
         }
     }
 
-    /// Removes a request's trailer, and returns its deadline on this node's clock. A request without one has expired.
+    /// Removes a request's header, and returns its deadline on this node's clock. A request without one has expired.
     fn take_deadline(&mut self, request: &mut Bytes, now: Instant) -> Instant {
-        take_trailer(request, DEADLINE_BYTES).map_or(now, |mut trailer| {
-            let queued_ms = self.queued_ms(trailer.get_i64(), now);
-            now + Duration::from_millis(u64::from(trailer.get_u16()).saturating_sub(queued_ms))
-        })
+        let (Ok(sent_ms), Ok(time_to_live)) = (request.try_get_i64(), request.try_get_u16()) else {
+            return now;
+        };
+        now + Duration::from_millis(u64::from(time_to_live).saturating_sub(self.queued_ms(sent_ms, now)))
     }
 
     fn queued_ms(&mut self, sent_ms: i64, now: Instant) -> u64 {
@@ -201,7 +196,7 @@ mod tests {
         ] {
             let now = start + Duration::from_millis(received_ms);
             let mut request =
-                Bytes::from([&b"request"[..], &i64::to_be_bytes(sent_ms), &[0x05, 0xdc]].concat());
+                Bytes::from([&i64::to_be_bytes(sent_ms)[..], &[0x05, 0xdc], b"request"].concat());
             let remaining = transit.take_deadline(&mut request, now) - now;
             assert_eq!(
                 (&request[..], millis(remaining)),
@@ -215,7 +210,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_response_carries_its_external_waits_or_the_reported_feedback() {
         let waited = Duration::from_millis(258);
-        for (reported, trailer) in [
+        for (reported, header) in [
             (None, [1, 2]),
             (Some(Feedback::Congested), [255, 255]),
             (Some(Feedback::Inconclusive), [255, 254]),
@@ -229,8 +224,8 @@ mod tests {
                 reported.into_iter().for_each(report);
                 with_feedback(Bytes::new())
             };
-            let mut response = CURRENT.scope(handling, handler).await;
-            assert_eq!(response[..], trailer);
+            let mut response = Bytes::copy_from_slice(CURRENT.scope(handling, handler).await.0.bytes());
+            assert_eq!(response[..], header);
             assert_eq!(
                 take_feedback(&mut response),
                 reported.unwrap_or(Feedback::Served { external: waited })
