@@ -12,6 +12,9 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 
+/// From this length, growing a read buffer costs more than another read.
+const LARGE_BUFFER_BYTES: usize = 4 * 1024;
+
 /// Both halves of a bidirectional stream.
 pub type BiStream = (Box<dyn SendHalf>, Box<dyn RecvHalf>);
 
@@ -119,6 +122,11 @@ pub trait RecvHalf: Send + fmt::Debug + 'static {
         max: usize,
     ) -> BoxFuture<'a, Result<bool, ReadError>> {
         Box::pin(async move {
+            // Stop at the end of the room reserved for a large frame: one more byte would copy it into a buffer of twice its size.
+            let max = match buffer.capacity() - buffer.len() {
+                room @ 1.. if buffer.len() >= LARGE_BUFFER_BYTES => room.min(max),
+                _ => max,
+            };
             let chunk = self.read_chunk(max).await?;
             if let Some(chunk) = &chunk {
                 buffer.extend_from_slice(chunk);

@@ -262,3 +262,14 @@ fn raw_client(folder: &std::path::Path, identity: Option<&str>) -> quinn::Client
     tls.alpn_protocols = vec![ALPN.to_vec()];
     quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls).unwrap()))
 }
+
+#[tokio::test]
+async fn the_start_of_the_next_frame_does_not_double_the_buffer_of_a_large_one() {
+    let nodes = Nodes::new().await;
+    let ((mut writer, _), (_, mut reader)) = nodes.lane().await;
+    let frame = Bytes::from(vec![7; 100_000]);
+    writer.write(&[frame.clone(), frame]).await.unwrap();
+    let first = reader.next().await.unwrap().unwrap();
+    let buffer = first.try_into_mut().expect("the frame has a buffer of its own");
+    assert_eq!(buffer.capacity(), 100_000);
+}
