@@ -151,3 +151,17 @@ async fn datagrams_that_are_read_ahead_share_their_connections_next_turn_up_to_a
         assert_eq!(handled() - before, copies);
     }
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_flood_of_junk_ends_the_read_ahead() {
+    let (mut stage, now) = (Stage::new(), crate::worker::now());
+    let worker = stage.driver.outlet.io.local_addr().unwrap();
+    for _ in 0..=HANDLED_MAX {
+        stage.client_socket.send_to(&[0], worker).unwrap();
+    }
+    stage.driver.outlet.io.readable().await.unwrap();
+    let (context, mut core) = (&mut Context::from_waker(Waker::noop()), stage.shared.core.lock());
+    assert!(stage.driver.receive(context, &mut core, now).unwrap());
+    assert!(!stage.driver.receive(context, &mut core, now).unwrap());
+}
