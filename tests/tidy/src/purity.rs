@@ -60,6 +60,8 @@ const VENDORS: &[&str] = &[
     "crc32fast",
     "flatbuffers",
     "postcard",
+    // Its only IO is in `ring::rand::`, which is banned by name.
+    "ring",
     "serde",
     "serde_with",
     "sha2",

@@ -10,6 +10,7 @@
 //! to another entry and keeps it.
 
 use bytes::Bytes;
+use ring::digest::{Context, SHA256};
 use sha2::{Digest, Sha256};
 use throng_planted::planted;
 use throng_protocol::encoding::{self, written};
@@ -77,32 +78,38 @@ pub(super) fn hash(message: &AppendMessage, level: Level) -> Hashes {
 
 /// The hash over a message's body, its expansion and these options.
 fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8; 16] {
-    let mut hash = Sha256::new();
+    // Every replica hashes every body. ring has assembly for ARM, and for x86 without the SHA extensions, where sha2 has none.
+    let mut hash = Context::new(&SHA256);
     if let Some(kept) = options.filter(|kept| !kept.attachments.is_empty()) {
         // Domain separation: no entry kind has the number 253. The encoding delimits itself.
-        hash.update(encoding::encode(&[u8::MAX - 2], &kept.attachments, Level::FOURTH));
+        hash.update(&encoding::encode(
+            &[u8::MAX - 2],
+            &kept.attachments,
+            Level::FOURTH,
+        ));
     }
     if let Some(root) = options.and_then(|kept| kept.thread) {
         // Domain separation: no entry kind has the number 254, and no other hash input begins with it.
-        hash.update([u8::MAX - 1]);
-        hash.update(root.epoch.0.to_be_bytes());
-        hash.update(root.seq.0.to_be_bytes());
+        hash.update(&[u8::MAX - 1]);
+        hash.update(&root.epoch.0.to_be_bytes());
+        hash.update(&root.seq.0.to_be_bytes());
     }
     if options.is_none() && message.expansion.is_empty() {
-        hash.update([EntryKind::Message.number()]);
+        hash.update(&[EntryKind::Message.number()]);
     } else {
         // Domain separation: no entry kind has the number 0, so the body of a plain message cannot produce the same input.
-        hash.update([0]);
+        hash.update(&[0]);
         for part in [
             said(options.map(|kept| &kept.said)),
             expansion(&message.expansion),
         ] {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
+            hash.update(&(part.len() as u64).to_be_bytes());
+            hash.update(&part);
         }
     }
-    let digest = hash.chain_update(&message.body).finalize();
-    std::array::from_fn(|place| digest[place])
+    hash.update(&message.body);
+    let digest = hash.finish();
+    std::array::from_fn(|place| digest.as_ref()[place])
 }
 
 /// Encodes the options that the sender set, without the fields that the server fills in. Always uses the encoding of cluster version 1:
