@@ -53,12 +53,17 @@ impl Requests {
         Ok(Some(admitted))
     }
 
-    /// Charges a large send to the memory budget.
+    /// Charges a large send or edit to the memory budget.
     pub fn charge_memory(&self, request: &ServerRequest) -> Option<[Charge; 2]> {
-        match request {
-            ServerRequest::Send(send) => self.context.live.channels.memory.charge_send(send.body.len()),
-            _ => None,
-        }
+        let body = match request {
+            ServerRequest::Send(send) => &send.body,
+            ServerRequest::Change(request) => match &request.change {
+                Change::Modify { body, .. } => body,
+                _ => return None,
+            },
+            _ => return None,
+        };
+        self.context.live.channels.memory.charge_send(body.len())
     }
 
     fn check_cache(&self, request: &ServerRequest, admitted: &Admitted) -> Result<(), Refused> {
