@@ -124,7 +124,7 @@ pub(crate) const SERVICE_SPREAD_SESSIONS: u32 = 10_000;
 /// more handshakes, at 0.5 ms of CPU time each.
 pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 
-/// The age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
+/// The highest age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
 pub(crate) const GRANT_RENEWAL: Duration = Duration::from_secs(240);
 
 /// How long after a failed grant renewal requests use the cached grant without another attempt. By then a failed shard counts as down.

@@ -6,7 +6,7 @@ use throng_protocol::cluster::{NodeRequest, Reply, Request};
 use throng_protocol::ids::ShardId;
 use tokio::time::{Duration, sleep};
 
-use super::{Deadline, Upstream};
+use super::{Deadline, Upstream, jittered};
 use crate::limits::{GRANT_EXPIRY_MARGIN, GRANT_LIFETIME_POLL, GRANT_RENEWAL, GRANT_RETRY};
 
 impl Upstream {
@@ -15,9 +15,10 @@ impl Upstream {
         Duration::from_secs(self.grant_lifetime_s.load(Ordering::Relaxed).into())
     }
 
-    /// The age at which a grant is renewed before its next use.
+    /// The age at which a grant is renewed before its next use. Unless the lifetime is short, it is random, so that a crowd
+    /// does not renew in waves.
     pub fn grant_renewal_age(&self) -> Duration {
-        self.idle_grant_renewal_age().min(GRANT_RENEWAL)
+        self.idle_grant_renewal_age().min(jittered(GRANT_RENEWAL))
     }
 
     /// The age at which an unused grant of a connected user is renewed. The rest of its lifetime bridges an outage.
@@ -52,5 +53,20 @@ impl Upstream {
             })
             .await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::upstream::leaders::tests::upstream;
+
+    #[tokio::test]
+    async fn grants_of_the_same_age_are_renewed_at_different_times() {
+        let upstream = upstream();
+        upstream.grant_lifetime_s.store(3_600, Ordering::Relaxed);
+        let mut ages = [(); 100].map(|()| upstream.grant_renewal_age());
+        ages.sort_unstable();
+        assert!(ages[0] + GRANT_RENEWAL / 4 < ages[99] && ages[99] <= GRANT_RENEWAL);
     }
 }
