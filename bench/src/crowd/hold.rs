@@ -161,21 +161,27 @@ async fn load(
             let now_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
             let body = stats.body(began + of_a_minute(sent), args.size as usize);
             let member = &mut crowd[usize::try_from(sent % count)?];
-            member.send(sent, u64::try_from(now_ms)?, body).await?;
+            unless_lost(member.send(sent, u64::try_from(now_ms)?, body).await, member)?;
             sent += 1;
         }
         while began + ping_every * pinged <= reached {
-            crowd[(first_ping + pinged as usize) % crowd.len()].ping().await?;
+            let member = &mut crowd[(first_ping + pinged as usize) % crowd.len()];
+            unless_lost(member.ping().await, member)?;
             pinged += 1;
         }
         acks.append(&mut stats.unacked.lock());
         let delay = Duration::from_millis(ACK_DELAY_MS) - 5 * TICK;
         let due = acks.partition_point(|(since, _)| *since + delay <= reached);
         for (_, number) in acks.drain(..due) {
-            crowd[number].ack().await?;
+            unless_lost(crowd[number].ack().await, &crowd[number])?;
         }
     }
     Ok((sent, lag_max))
+}
+
+/// A lost connection fails the report, which shows how many followed it, and does not end the load.
+fn unless_lost(written: Result<()>, member: &Member) -> Result<()> {
+    written.or_else(|error| if member.is_open() { Err(error) } else { Ok(()) })
 }
 
 impl fmt::Display for Report {
