@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail};
 use futures_util::future::try_join_all;
 use http::Method;
 use parking_lot::Mutex;
+use rand::seq::SliceRandom as _;
 use serde_json::json;
 use throng_harness::api::Api;
 use throng_harness::cluster_file::ClusterFile;
@@ -87,6 +88,10 @@ impl Load {
         });
         let mut senders =
             Vec::from_iter((0..users * CHANNELS).map(|index| (index / CHANNELS, index % CHANNELS)));
+        if !is_crowd {
+            // Retries arrive in random order. Consecutive users would share the store's pages, and so be less work.
+            senders.as_chunks_mut::<BATCH>().0.shuffle(&mut rand::rng());
+        }
         senders.sort_by_key(|(user, channel)| match is_crowd {
             // Several groups at once, so that each node has the same share of the load in all phases.
             true => (channel + CHANNELS - user / BATCH % BATCH) % CHANNELS,
