@@ -25,8 +25,15 @@ use crate::live::member::Sink;
 use lateness::Lateness;
 use signals::{PendingSignal, Signals};
 
-/// Sessions served before the loop yields. Their packets are then sent in one batch, while they are still in the CPU cache.
+/// Sessions served in one step. The loop then yields, so their packets are sent in one batch while they are still in the CPU cache.
 const STEP: usize = 32;
+
+/// With more waiting steps than this, the loop takes several before it yields, so that one pass over them needs no more turns. The
+/// turns of a saturated worker are far apart, and requests would otherwise starve the deliveries to many small channels.
+const TURNS_PER_PASS: usize = 256;
+
+/// The most steps of one turn: a few milliseconds of work.
+const STEPS_PER_TURN_MAX: usize = 64;
 
 /// A worker's pending work. Each channel and session is queued at most once, which bounds their queues. Signals have their own limit.
 #[derive(Debug, Default)]
@@ -147,12 +154,15 @@ impl Rounds {
                 self.notify.notified().await;
                 continue;
             }
-            if let Some(mut round) = rounds.pop_front()
-                && step.take(self.worker, &mut round)
-            {
-                rounds.push_back(round);
+            for _ in 0..steps_per_turn(rounds.len()) {
+                if let Some(mut round) = rounds.pop_front()
+                    && step.take(self.worker, &mut round)
+                {
+                    rounds.push_back(round);
+                }
             }
-            for egress in sessions.drain(..sessions.len().min(STEP)) {
+            let served = STEP * steps_per_turn(sessions.len().div_ceil(STEP));
+            for egress in sessions.drain(..sessions.len().min(served)) {
                 egress.deliver();
             }
             if let Some(left) = signal.and_then(|signal| step.deliver_signal(self.worker, signal)) {
@@ -177,6 +187,10 @@ impl Rounds {
         sessions.append(&mut waiting.sessions);
         waiting.signals.pop()
     }
+}
+
+fn steps_per_turn(waiting: usize) -> usize {
+    waiting.div_ceil(TURNS_PER_PASS).min(STEPS_PER_TURN_MAX)
 }
 
 /// Scratch buffers, reused between steps to avoid allocations.
@@ -238,5 +252,48 @@ impl Step {
             to,
             signal,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_fanout::RingLimits;
+    use throng_protocol::cluster::ChannelInfo;
+    use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, ShardId};
+
+    use super::*;
+    use crate::cache::Caches;
+    use crate::clock::{Clock, TimeSource};
+    use crate::live::channels::Channels;
+    use crate::memory::Memory;
+    use crate::metrics::Metrics;
+    use crate::settings::GatewaySettings;
+    use crate::upstream::test_upstream;
+
+    #[tokio::test]
+    async fn a_turn_serves_more_channels_the_more_are_waiting() {
+        let (clock, upstream) = (Clock::start(TimeSource::From(0)), Arc::new(test_upstream()));
+        let (settings, metrics) = (GatewaySettings::default(), Metrics::default());
+        let Caches {
+            directory, history, ..
+        } = Caches::new(clock, &upstream, None, &settings, &metrics);
+        let memory = Memory::new(&settings, metrics.memory.clone(), metrics.overloads.clone());
+        let limits = RingLimits::default();
+        let channels = Channels::new(clock, limits, memory, upstream, directory, history, metrics);
+        let channel = Arc::new(channels).follow(&ChannelInfo {
+            app: AppId::new("app").unwrap(),
+            group: GroupId::new("town").unwrap(),
+            channel: ChannelId::new("hall").unwrap(),
+            number: ChannelNumber(1),
+            shard: ShardId(101),
+        });
+        for (waiting, served) in [(256, 1), (2_560, 10), (50_000, 64)] {
+            let rounds = Rounds::new(WorkerNumber(0), true);
+            (0..waiting).for_each(|_| rounds.begin(&channel));
+            // A round holds its channel until it ends.
+            let (before, mut run) = (Arc::strong_count(&channel), std::pin::pin!(rounds.run()));
+            assert!(futures_util::FutureExt::now_or_never(&mut run).is_none());
+            assert_eq!(before - Arc::strong_count(&channel), served);
+        }
     }
 }
