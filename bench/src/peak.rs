@@ -39,7 +39,7 @@ pub struct PeakArgs {
     /// The number of edges [default: that of the core nodes]
     #[arg(long, value_parser = value_parser!(u8).range(1..=8))]
     edges: Option<u8>,
-    /// The duration of the peak [default: 20 divided by the factor, at most 8]
+    /// The duration of the peak [default: 8; 4 for crowd and unthrottled]
     #[arg(long, value_parser = within(1.0..=60.0))]
     seconds: Option<f64>,
     /// The share of one core that each throttled core node gets
@@ -138,7 +138,10 @@ impl PeakArgs {
             core_nodes: nodes.into(),
             edges: self.edges.unwrap_or(nodes).into(),
             factor,
-            seconds: self.seconds.unwrap_or((20.0 / factor).min(8.0)),
+            seconds: self.seconds.unwrap_or(match scenario {
+                Scenario::Crowd | Scenario::Unthrottled => 4.0,
+                _ => 8.0,
+            }),
             cpu_share: is_throttled.then_some(self.cpu_share),
             link_mbit: (scenario == Scenario::Link).then_some(self.link_mbit),
             rtt_ms: (scenario == Scenario::Far).then_some(self.rtt_ms),

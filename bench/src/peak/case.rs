@@ -25,7 +25,11 @@ const TICK: Duration = Duration::from_millis(10);
 
 const RAMP_S: f64 = 2.0;
 const WARM_UP_S: f64 = 1.0;
-const CAPACITY_S: f64 = 6.0;
+const CAPACITY_S: f64 = 8.0;
+
+/// The share of a peak in which the queues fill. Like the capacity, the goodput is a steady rate: the onset would count latency as lost
+/// throughput, and would credit a server with its acks before a collapse.
+const ONSET: f64 = 3.0 / 8.0;
 
 /// The load that continues after the peak, as a share of the capacity.
 const CALM_FACTOR: f64 = 0.2;
@@ -195,10 +199,15 @@ impl Driver {
     async fn peak(&mut self, plan: Plan, figures: &mut Figures) {
         let (capacity, before) = (figures.capacity_per_s, self.load.acked());
         let shed = self.responses(Code::Overloaded.name());
-        let took_s = self
-            .offer("peak", plan.factor * capacity, plan.seconds, &|_| false)
+        let rate = plan.factor * capacity;
+        let onset_s = self.offer("onset", rate, ONSET * plan.seconds, &|_| false).await;
+        let after_onset = self.load.acked();
+        let steady_s = self
+            .offer("peak", rate, (1.0 - ONSET) * plan.seconds, &|_| false)
             .await;
-        figures.goodput = (self.load.acked() - before) as f64 / took_s / capacity;
+        let took_s = onset_s + steady_s;
+        figures.goodput = (self.load.acked() - after_onset) as f64 / steady_s / capacity;
+        figures.goodput_with_onset = (self.load.acked() - before) as f64 / took_s / capacity;
         figures.sent_factor = (self.load.state.lock().started - before) as f64 / took_s / capacity;
         figures.shed_in_peak = self.responses(Code::Overloaded.name()) - shed;
         figures.backlog = self.load.pending();

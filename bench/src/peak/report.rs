@@ -49,6 +49,7 @@ pub struct Figures {
     /// First attempts during the peak, relative to the capacity. It is below the plan's factor if all senders were busy.
     pub sent_factor: f64,
     pub goodput: f64,
+    pub goodput_with_onset: f64,
     /// The `overloaded` responses during the peak, and the app that `ctl status` named at its end.
     pub shed_in_peak: u64,
     pub blamed_app: Option<String>,
