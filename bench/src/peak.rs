@@ -51,7 +51,8 @@ pub struct PeakArgs {
     /// The round-trip time between the first edge and the core in `far`
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(1..=500))]
     rtt_ms: u64,
-    /// Users, each with one connection and up to 60 operations in progress [default: 400; 1500 for crowd]
+    /// Users, each with one connection and up to 60 operations in progress [default: 200 times the factor, at least 400; 400 for api and
+    /// unthrottled, 1500 for crowd]
     #[arg(long, value_parser = value_parser!(u16).range(8..=10_000))]
     users: Option<u16>,
     /// Concurrent operations while the capacity is measured [default: 256; 64 for api, 512 for far]
@@ -125,12 +126,15 @@ pub fn run(args: &PeakArgs) -> Result<Outcome> {
 
 impl PeakArgs {
     fn plan(&self, scenario: Scenario, nodes: u8, factor: f64) -> Plan {
+        // With fewer, all senders would be busy before the end of the peak.
+        let users = (200.0 * factor.max(2.0)) as u16;
         let (users, writers) = match scenario {
             Scenario::Crowd => (1_500, 256),
             // More would be refused, and here a refusal costs the CPU time of the core.
             Scenario::Api => (400, 64),
-            Scenario::Far => (400, 512),
-            _ => (400, 256),
+            Scenario::Unthrottled => (400, 256),
+            Scenario::Far => (users, 512),
+            _ => (users, 256),
         };
         let is_throttled = !matches!(scenario, Scenario::Link | Scenario::Unthrottled);
         Plan {
