@@ -27,8 +27,8 @@ const RAMP_S: f64 = 2.0;
 const WARM_UP_S: f64 = 1.0;
 const CAPACITY_S: f64 = 8.0;
 
-/// The share of a peak in which the queues fill. Like the capacity, the goodput is a steady rate: the onset would count latency as lost
-/// throughput, and would credit a server with its acks before a collapse.
+/// The share of a peak in which the queues fill. The goodput must hold with it, which reveals an early stall, and without it, which
+/// reveals a late collapse.
 const ONSET: f64 = 3.0 / 8.0;
 
 /// The load that continues after the peak, as a share of the capacity.

@@ -105,6 +105,7 @@ impl Case {
                 _ => HIGH_LOAD_GOODPUT_MIN,
             };
             findings.at_least("goodput", figures.goodput, min);
+            findings.at_least("goodput with the onset", figures.goodput_with_onset, min);
         }
         if plan.scenario != Scenario::Crowd {
             findings.at_most(
