@@ -73,7 +73,16 @@ impl Nodes<'_> {
             (before, per_scrape) = (now, per_scrape.min(now.saturating_sub(before)));
         }
         operation.await?;
-        let (_, retries) = self.settle().await?;
+        // An outbox commits its acknowledgement after the reply.
+        let (mut entries, mut retries) = self.settle().await?;
+        for _ in 0..IDLE_ENTRIES_MAX {
+            sleep(SETTLE_POLL).await;
+            let (now, lagging) = self.settle().await?;
+            retries += 1 + lagging;
+            if std::mem::replace(&mut entries, now) == now {
+                break;
+            }
+        }
         let touched = self.records().await?.checked_sub(before);
         let touched = touched.context("a core node has restarted")?;
         Ok(touched.saturating_sub(retries * per_scrape))

@@ -223,7 +223,7 @@ pub(super) async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> R
     if planted!("kick_done_early") {
         return Ok(Vec::new());
     }
-    let mut acked = replica.outbox().acked();
+    let mut acked = replica.outbox().progress();
     let mut leadership = replica.handle().watch_leadership();
     let term = leadership.borrow_and_update().term;
     let wait = async {
@@ -262,7 +262,7 @@ fn unacked(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refus
     replica.read(|view| {
         let mut left = Vec::new();
         for wait in waits {
-            if query::outbox_acked(view, wait.target)? < wait.number {
+            if !replica.outbox().is_delivered(wait) && query::outbox_acked(view, wait.target)? < wait.number {
                 left.push(*wait);
             }
         }

@@ -341,7 +341,7 @@ pub(super) async fn channel_by_name(
 
 /// Waits until the channel's message shard has acknowledged the outbox record that opens its log.
 pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
-    let mut acked = replica.outbox().acked();
+    let mut acked = replica.outbox().progress();
     let wait = async {
         loop {
             acked.mark_unchanged();

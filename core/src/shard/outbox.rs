@@ -4,7 +4,7 @@
 //! retries until they are committed there; then it acknowledges and deletes them. The records are replicated state, committed
 //! with their cause, so the sender is stateless and any later leader resumes where this one stopped. The receiver deduplicates.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,10 +13,10 @@ use throng_protocol::cluster::{Answer, NodeRequest, Refusal, Reply, Request};
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
-use throng_state::Reply as StateReply;
 use throng_state::command::{Command, ManagementCommand, MessageCommand, SessionCommand};
 use throng_state::query::{self, Pending};
 use throng_state::recovery::Resync;
+use throng_state::{Outgoing, Reply as StateReply};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -29,20 +29,14 @@ use crate::limits::{
 use crate::shard::replica::Replica;
 
 /// The notifications to and from a shard's outbox sender.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct OutboxSignals {
     added: Arc<Notify>,
-    acked: Arc<watch::Sender<()>>,
+    progress: watch::Sender<Delivered>,
 }
 
-impl Default for OutboxSignals {
-    fn default() -> Self {
-        Self {
-            added: Arc::default(),
-            acked: Arc::new(watch::Sender::new(())),
-        }
-    }
-}
+/// The last record that each target has committed, as far as this leader knows. It is one commit ahead of the replicated state.
+type Delivered = BTreeMap<ShardId, u64>;
 
 impl OutboxSignals {
     /// Wakes the sender after a record was added.
@@ -50,9 +44,14 @@ impl OutboxSignals {
         self.added.notify_one();
     }
 
-    /// A receiver that is notified after each committed acknowledgement.
-    pub fn acked(&self) -> watch::Receiver<()> {
-        self.acked.subscribe()
+    /// A receiver that is notified after each delivery, and after the commit of its acknowledgement.
+    pub fn progress(&self) -> watch::Receiver<Delivered> {
+        self.progress.subscribe()
+    }
+
+    /// Whether the target of a record has confirmed it to this leader.
+    pub fn is_delivered(&self, record: &Outgoing) -> bool {
+        self.progress.borrow().get(&record.target) >= Some(&record.number)
     }
 }
 
@@ -67,6 +66,7 @@ pub(super) async fn run(context: Arc<ShardContext>, env: Arc<impl ShardEnv>, rep
 /// Spawns one task for each target with pending records, so that a target without a leader delays no other. Returns only if the
 /// replica has failed.
 async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &Arc<Replica>) {
+    replica.outbox().progress.send_modify(Delivered::clear);
     let mut sending: HashSet<ShardId> = HashSet::new();
     let mut senders: JoinSet<ShardId> = JoinSet::new();
     if planted!("outbox_lost_by_new_leader")
@@ -130,12 +130,22 @@ async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, t
             level,
         };
         let through = send(context, env, route, &query::coalesce(pending)).await;
+        let progress = &replica.outbox().progress;
+        let known = progress
+            .borrow()
+            .get(&target)
+            .copied()
+            .unwrap_or(0)
+            .max(first - 1);
+        if through > known {
+            context.counters.outbox_sent.inc_by(through - known);
+            progress.send_modify(|delivered| _ = delivered.insert(target, through));
+        }
         is_retry = through < first || !acknowledge(replica, target, through).await;
         if is_retry {
             sleep(OUTBOX_RETRY_PAUSE).await;
         } else {
-            context.counters.outbox_sent.inc_by(through - first + 1);
-            replica.outbox().acked.send_replace(());
+            progress.send_modify(|_| ());
         }
     }
 }

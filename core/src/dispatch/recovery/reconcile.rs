@@ -121,7 +121,7 @@ impl Leader<'_> {
         let adopted = join_all(directories.map(|peer| self.adopt(peer, false)));
         let resent = self.state.map.shard_ids(Plane::Message).map(|peer| async move {
             self.resend(peer).await?;
-            let mut acked = self.replica.outbox().acked();
+            let mut acked = self.replica.outbox().progress();
             while !self
                 .replica
                 .read(|view| query::outbox_pending(view, peer, 0, 1))?

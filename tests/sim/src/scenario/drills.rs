@@ -33,6 +33,7 @@ const ALL: &[(&str, Script)] = &[
     ("late_fence", rules::late_fence),
     ("lost_access", rules::lost_access),
     ("power_loss", replication::power_loss),
+    ("prompt_kick", rules::prompt_kick),
     ("refreshed_list", rules::refreshed_list),
     ("restarted_follower", leadership::restarted_follower),
     ("restarted_leader", replication::restarted_leader),

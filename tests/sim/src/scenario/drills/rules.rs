@@ -54,6 +54,27 @@ pub(super) fn kick_in_flight(drill: &mut Drill) -> Result<()> {
     drill.answer(kick).map(drop)
 }
 
+/// A kick is answered once its fence is in place, without waiting for the management shard to commit the acknowledgement.
+pub(super) fn prompt_kick(drill: &mut Drill) -> Result<()> {
+    let manager = 0;
+    drill.lead(drill.management, manager, manager)?;
+    drill.run_for(AFTER_JOIN);
+    let applied = |drill: &Drill| {
+        let mut shards = drill.cores[manager].applied().into_iter();
+        shards
+            .find(|(shard, _)| *shard == drill.management)
+            .map_or(0, |(_, index)| index)
+    };
+    let before = applied(drill);
+    (0..drill.cores.len()).for_each(|node| drill.slow_disk(node, 100));
+    drill.achieve(OWNER, KICK)?;
+    let entries = applied(drill) - before;
+    (0..drill.cores.len()).for_each(|node| drill.slow_disk(node, 0));
+    ensure!(entries == 1, "the answer waited for {entries} entries");
+    let send = drill.start_send(MEMBER);
+    drill.answer(send).map(drop)
+}
+
 /// A member uses each right just after gaining it, and tries again just after losing it.
 pub(super) fn rights(drill: &mut Drill) -> Result<()> {
     let (group, channel, user) = (GROUP, CHANNEL, USER);
