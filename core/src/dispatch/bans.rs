@@ -7,15 +7,19 @@ use throng_protocol::ids::GroupRef;
 use throng_state::command::{BanCommand, BanOutcome, Command, ManagementCommand};
 use throng_state::{Reply as StateReply, query};
 
-use super::erasure::propose_unless_idle;
+use super::erasure::{propose_unless_idle, reply_if_idle};
 use super::{Context, fences, upgrade};
 use crate::refusal::{denied, unexpected};
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, of: GroupRef<'_>, request: BanRequest) -> Answer {
     let replica = ctx.cluster.group_replica(of.app, of.group)?;
-    replica.linearize().await?;
-    upgrade::require(ctx, &replica, Feature::BANS)?;
+    replica.must_lead()?;
+    // A cluster version never falls, so only a refusal needs the current state.
+    if upgrade::require(ctx, &replica, Feature::BANS).is_err() {
+        replica.linearize().await?;
+        upgrade::require(ctx, &replica, Feature::BANS)?;
+    }
     match request {
         BanRequest::Ban(request) => ban(ctx, &replica, of, request).await,
         BanRequest::Unban { number, by } => {
@@ -32,6 +36,7 @@ pub(super) async fn execute(ctx: &Context, of: GroupRef<'_>, request: BanRequest
             }
         }
         BanRequest::List { after, limit, by } => {
+            replica.linearize().await?;
             let page = replica.read(|view| query::bans(view, of, by, after, limit, ctx.cluster.now_ms()))?;
             Ok(BanReply::Page(page.map_err(denied)?).into())
         }
@@ -70,6 +75,13 @@ async fn ban(ctx: &Context, replica: &Replica, of: GroupRef<'_>, request: BanUse
     })
 }
 
+/// A proposal is linearizable by itself. Only a reply without one needs a quorum round, which is slow during a peak.
 async fn commit(replica: &Replica, command: BanCommand) -> Result<StateReply, Refusal> {
-    propose_unless_idle(replica, Command::Management(ManagementCommand::Bans(command))).await
+    let command = Command::Management(ManagementCommand::Bans(command));
+    let encoded = replica.encode(&command)?;
+    if reply_if_idle(replica, &command)?.is_none() {
+        return replica.commit(encoded).await;
+    }
+    replica.linearize().await?;
+    propose_unless_idle(replica, command).await
 }

@@ -138,10 +138,11 @@ impl Requests {
         by: Deadline,
     ) -> Result<UserNumber, Refused> {
         let (directory, by) = (&self.context.directory, by.urgent());
-        // Only members may resolve names.
-        directory.grant(&self.member.who, group, by).await?;
-        let known = directory.known_user(&self.member.who.app, user, by).await?;
-        Ok(known.unwrap_or_default())
+        // Only members learn the result. The lookups run concurrently, because each is slow during a peak.
+        let grant = directory.grant(&self.member.who, group, by);
+        let known = async { Ok(directory.known_user(&self.member.who.app, user, by).await) };
+        let (_, known) = futures_util::future::try_join(grant, known).await?;
+        Ok(known?.unwrap_or_default())
     }
 
     async fn fence(
