@@ -13,16 +13,19 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use throng_fanout::{Charge, Meter, footprint};
-use throng_protocol::fair::Bounds;
+use throng_protocol::code::Code;
+use throng_protocol::fair::{Bounds, Flow};
 use throng_transport::overload::{Overloads, Queue};
+use throng_transport::{FairGate, Permit};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::limits::{
-    BUDGET_PER_CATCH_UP_READ, CATCH_UP_QUEUE, CHARGED_SEND_BYTES_MIN, SEND_COPIES, SEND_WINDOW_CRITICAL,
-    SEND_WINDOW_TIGHT, SHORTAGE_HOLD,
+    BUDGET_PER_CATCH_UP_READ, CATCH_UP_QUEUE, LANE_UNIT_BYTES, LANE_WAIT_MAX, MEMORY_RETRY_MS, SEND_COPIES,
+    SEND_WINDOW_CRITICAL, SEND_WINDOW_TIGHT, SHORTAGE_HOLD,
 };
 use crate::metrics::{MemoryCounts, gauge};
+use crate::refused::Refused;
 use crate::settings::GatewaySettings;
 use window::Account;
 pub(crate) use window::SendWindow;
@@ -48,6 +51,8 @@ pub(crate) struct Memory {
     pub rings: Meter,
     /// The part of `used` that sends in progress hold.
     sends: Meter,
+    /// Bounds the memory of large sends. One that waits here holds only the first of its [`SEND_COPIES`].
+    send_queue: FairGate,
     /// Notified while the rings exceed [`Self::rings_max`].
     pub rings_full: Notify,
     /// Whether new connections are refused.
@@ -67,6 +72,11 @@ pub(crate) fn catch_up_queue(settings: &GatewaySettings) -> Bounds {
         reserve: (CATCH_UP_QUEUE.reserve * capacity).div_ceil(CATCH_UP_QUEUE.capacity),
         ..CATCH_UP_QUEUE
     }
+}
+
+/// Converts the memory of sends to the cost units of a lane, in which the bound for low priority is stated.
+fn send_units(bytes: usize) -> usize {
+    bytes.div_ceil(footprint(0, SEND_COPIES * LANE_UNIT_BYTES))
 }
 
 fn budget(settings: &GatewaySettings) -> usize {
@@ -91,6 +101,11 @@ impl Memory {
             used: Meter::default(),
             rings: Meter::default(),
             sends: Meter::default(),
+            send_queue: FairGate::new(Bounds {
+                capacity: send_units(budget / 8),
+                reserve: send_units(budget / 16),
+                backlog: send_units(budget / 16 * 3) * SEND_COPIES,
+            }),
             rings_full: Notify::new(),
             refuses: watch::Sender::new(false),
             accounts: Mutex::default(),
@@ -140,15 +155,21 @@ impl Memory {
         }
     }
 
-    /// Makes rings and send buffers leave room for a large send until its ack. Sends count up to three eighths, so that a slow core
-    /// alone cannot stop deliveries.
-    pub fn charge_send(&self, bytes: usize) -> Option<[Charge; 2]> {
-        (bytes >= CHARGED_SEND_BYTES_MIN).then(|| {
-            let room = self.eighths(3).saturating_sub(self.sends.bytes());
-            let bytes = footprint(0, SEND_COPIES * bytes).min(room);
-            let charges = [self.sends.charge(bytes), self.used.charge(bytes)];
-            self.check_rings();
-            charges
+    /// Waits for the turn of a large send, and makes rings and send buffers leave room for it until the result is dropped. Sends count
+    /// up to three eighths, so that a slow core alone cannot stop deliveries.
+    pub async fn admit_send(&self, flow: Flow, bytes: usize) -> Result<(Permit<'_>, [Charge; 2]), Refused> {
+        let cost = footprint(0, SEND_COPIES * bytes);
+        let charged = cost.min(self.eighths(3).saturating_sub(self.sends.bytes()));
+        let charges = [self.sends.charge(charged), self.used.charge(charged)];
+        self.check_rings();
+        let turn = self
+            .send_queue
+            .enter(send_units(cost), LANE_WAIT_MAX, || Some(flow.clone()))
+            .await;
+        turn.map(|turn| (turn, charges)).map_err(|reason| {
+            self.overloads.record(Queue::Memory, Some(flow.owner()));
+            let text = format!("too many large messages are in progress for this edge's memory: {reason}");
+            Refused::new(Code::Overloaded, text).retry_after_ms(rand::random_range(MEMORY_RETRY_MS))
         })
     }
 
@@ -221,19 +242,28 @@ impl Memory {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::future::join_all;
+    use throng_protocol::ids::AppId;
+
     use super::*;
 
-    #[test]
-    fn large_sends_take_room_from_buffers_but_cause_no_pressure_alone() {
+    #[tokio::test(start_paused = true)]
+    async fn large_sends_are_bounded_fairly_and_take_room_from_buffers_but_cause_no_pressure_alone() {
         let settings = GatewaySettings {
             memory_budget_bytes: Some(8 << 20),
             ..GatewaySettings::default()
         };
         let memory = Memory::new(&settings, MemoryCounts::default(), Overloads::default());
-        let sends = Vec::from_iter((0..100).map(|_| memory.charge_send(100_000)));
-        assert_eq!(memory.pressure(), Pressure::Calm);
+        let send = |app| memory.admit_send(Flow::app(&AppId::new(app).unwrap()), 16 << 10);
+        let (sends, ()) = tokio::join!(join_all((0..100).map(|_| send("busy"))), async {
+            tokio::time::advance(LANE_WAIT_MAX / 2).await;
+            assert_eq!(memory.pressure(), Pressure::Calm);
+            assert!(send("quiet").await.is_ok());
+        });
+        // Eight fill the capacity, and one its app's share of the reserve.
+        assert_eq!(sends.iter().flatten().count(), 9);
         let _buffers = memory.used.charge(3 << 20);
-        assert_eq!(memory.pressure(), Pressure::Critical);
+        assert_eq!(memory.pressure(), Pressure::Tight);
         drop(sends);
         assert_eq!(memory.pressure(), Pressure::Calm);
     }

@@ -102,7 +102,7 @@ impl From<Message> for Answer {
 }
 
 /// The future of a handler.
-type Carried = BoxFuture<'static, Result<Answer, Refused>>;
+pub(crate) type Carried = BoxFuture<'static, Result<Answer, Refused>>;
 
 /// Maps request types to their handler methods on [`Requests`].
 macro_rules! carry_out {

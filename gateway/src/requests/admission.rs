@@ -5,17 +5,18 @@ use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use rustc_hash::FxBuildHasher;
-use throng_fanout::Charge;
 use throng_protocol::cluster::Permissions;
+use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::message::Message;
 use throng_protocol::model::{Change, ReactionAction};
 use throng_protocol::rate_limit::{Kind, Limited};
 use throng_protocol::session::server::ServerRequest;
+use tokio_util::task::AbortOnDropHandle;
 
-use super::{Answer, Requests};
+use super::{Answer, Carried, Requests};
 use crate::cache::rate_limits::{Attempt, Origin, Reservation};
-use crate::limits::RETRY_AGE_MIN_MS;
+use crate::limits::{CHARGED_SEND_BYTES_MIN, RETRY_AGE_MIN_MS};
 use crate::live::member::Member;
 use crate::metrics::LimitOutcome;
 use crate::refused::Refused;
@@ -53,17 +54,41 @@ impl Requests {
         Ok(Some(admitted))
     }
 
-    /// Charges a large send or edit to the memory budget.
-    pub fn charge_memory(&self, request: &ServerRequest) -> Option<[Charge; 2]> {
-        let body = match request {
-            ServerRequest::Send(send) => &send.body,
+    /// The work of an admitted request. A large send or edit first waits for memory.
+    pub fn execute(&self, request: ServerRequest) -> Carried {
+        let large = self.large_write(&request);
+        let is_send = matches!(request, ServerRequest::Send(_));
+        let work: Carried = request.carry_out_by(self.clone());
+        let Some((flow, bytes)) = large else { return work };
+        let context = Arc::clone(&self.context);
+        // A separate task, because a session whose client does not read would hold the admission without polling its work.
+        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+            let admission = context.live.channels.memory.admit_send(flow, bytes).await;
+            if is_send && let Err(refused) = &admission {
+                context.metrics.send_refused(refused);
+            }
+            let _admission = admission?;
+            work.await
+        }));
+        Box::pin(async {
+            task.await
+                .map_err(|_| Refused::unavailable("the edge is stopping"))?
+        })
+    }
+
+    /// The flow and the size of a send or edit that counts towards the memory budget.
+    fn large_write(&self, request: &ServerRequest) -> Option<(Flow, usize)> {
+        let (group, body, options) = match request {
+            ServerRequest::Send(send) => (&send.group, &send.body, send.qualities.as_ref()),
             ServerRequest::Change(request) => match &request.change {
-                Change::Modify { body, .. } => body,
+                Change::Modify { body, .. } => (&request.group, body, None),
                 _ => return None,
             },
             _ => return None,
         };
-        self.context.live.channels.memory.charge_send(body.len())
+        let flow =
+            || Flow::group(&self.member.who.app, group).low_if(options.is_some_and(|options| options.low));
+        (body.len() >= CHARGED_SEND_BYTES_MIN).then(|| (flow(), body.len()))
     }
 
     fn check_cache(&self, request: &ServerRequest, admitted: &Admitted) -> Result<(), Refused> {

@@ -161,8 +161,7 @@ impl Work {
         };
         // A client reports its last read position just before it disconnects, so this request must outlive the session.
         let outlives_client = matches!(request, ServerRequest::MarkRead(_));
-        let charge = requests.charge_memory(&request);
-        let work = request.carry_out_by(requests.clone());
+        let work = requests.execute(request);
         self.running.push(match outlives_client {
             true => {
                 let task = tokio::spawn(work);
@@ -173,7 +172,6 @@ impl Work {
             }
             false => Box::pin(async move {
                 let result = work.await;
-                drop(charge);
                 answered(match admitted {
                     Some(admitted) => admitted.settle(result),
                     None => result,
