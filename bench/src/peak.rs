@@ -45,14 +45,17 @@ pub struct PeakArgs {
     /// The share of one core that each throttled core node gets
     #[arg(long, default_value_t = 0.1, value_parser = within(0.01..=8.0))]
     cpu_share: f64,
+    /// Do not correct that share for changes of the machine's speed
+    #[arg(long)]
+    raw_cpu_time: bool,
     /// The rate of each edge's link in `link`, in Mbit/s each way, divided evenly among the core nodes
     #[arg(long, default_value_t = 2.0, value_parser = within(0.1..=1_000.0))]
     link_mbit: f64,
     /// The round-trip time between the first edge and the core in `far`
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(1..=500))]
     rtt_ms: u64,
-    /// Users, each with one connection and up to 60 operations in progress [default: 200 times the factor, at least 400; 400 for api and
-    /// unthrottled, 1500 for crowd]
+    /// Users, each with one connection and up to 60 operations in progress [default: 200 times the factor, at least 1000, or 400 for
+    /// link; 400 for api and unthrottled, 1500 for crowd]
     #[arg(long, value_parser = value_parser!(u16).range(8..=10_000))]
     users: Option<u16>,
     /// Concurrent operations while the capacity is measured [default: 256; 64 for api, 512 for far]
@@ -133,8 +136,10 @@ impl PeakArgs {
             // More would be refused, and here a refusal costs the CPU time of the core.
             Scenario::Api => (400, 64),
             Scenario::Unthrottled => (400, 256),
-            Scenario::Far => (users, 512),
-            _ => (users, 256),
+            Scenario::Link => (users, 256),
+            // With the warm-up of fewer, the capacity would still be falling as the store grows.
+            Scenario::Core => (users.max(1_000), 256),
+            Scenario::Far => (users.max(1_000), 512),
         };
         let is_throttled = !matches!(scenario, Scenario::Link | Scenario::Unthrottled);
         Plan {

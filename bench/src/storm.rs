@@ -25,7 +25,7 @@ use self::rig::Rig;
 use crate::cluster::{LIFECYCLE_TIMEOUT, Program};
 use crate::fanout::load::throng::Factory;
 use crate::report::{Findings, Outcome};
-use crate::throttle::Throttle;
+use crate::throttle::{Accounting, Throttle};
 
 /// 0.2.0, whose SDK redials every 300 ms.
 const BASELINE: &str = "23fac94";
@@ -155,7 +155,7 @@ async fn measure(args: &StormArgs, kind: Kind, clients: u32) -> Result<Case> {
     await_share(&rig, clients, 1.0).await?;
 
     rig.restart_edge(|| crowd.edge_stopped())?;
-    let throttle = Throttle::start(rig.edge_pid(), cpu_share)?;
+    let throttle = Throttle::start(rig.edge_pid(), cpu_share, Accounting::CpuTime)?;
     let mut latencies_ms = Vec::new();
     let (back, time_over_ideal) = tokio::select! {
         returned = watch_return(&rig, clients, ideal) => returned,

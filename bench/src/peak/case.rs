@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
 
 use super::client::{BACKOFF_MS_MAX, Mode, OK};
-use super::load::{Load, REQUESTS_PER_VISIT};
+use super::load::Load;
 use super::probes::{Moderator, Unready, blamed_app_after, send_steadily, watch_readiness};
 use super::report::{Case, Figures, OTHER_APP_LATENCY_MAX};
 use super::rig::Rig;
@@ -25,7 +25,7 @@ const TICK: Duration = Duration::from_millis(10);
 
 const RAMP_S: f64 = 2.0;
 const WARM_UP_S: f64 = 1.0;
-const CAPACITY_S: f64 = 8.0;
+const CAPACITY_S: f64 = 12.0;
 
 /// The share of a peak in which the queues fill. The goodput must hold with it, which reveals an early stall, and without it, which
 /// reveals a late collapse.
@@ -34,7 +34,8 @@ const ONSET: f64 = 3.0 / 8.0;
 /// The load that continues after the peak, as a share of the capacity.
 const CALM_FACTOR: f64 = 0.2;
 
-/// The backlog has drained when the pending operations are no more than this time's work. The continuing load keeps some in flight.
+/// The backlog has drained when the pending operations are no more than this time's work. The continuing load keeps some in flight,
+/// and a visit stays there once for each of its requests.
 const DRAINED_S: f64 = 0.2;
 
 /// How long the last operations may take after the drain, and how long a drain may go without a successful response.
@@ -96,7 +97,7 @@ async fn measure(plan: Plan, rig: &mut Rig, other: &Arc<Load>, side: &Runtime) -
     let peak = Duration::from_secs_f64(plan.seconds);
     let ban = side.spawn(moderator.ban_after(peak / 2));
     let blamed = side.spawn(blamed_app_after(rig.ctl.clone(), peak));
-    driver.peak(plan, &mut figures).await;
+    driver.peak(plan, rig, &mut figures).await;
     steady.abort();
     let is_done = |_: &Driver| load.pending() + other.pending() == 0 && ban.is_finished();
     let tail_s = figures
@@ -168,18 +169,14 @@ impl Driver {
         self.offer("warm-up", plan.writers as f64 / RAMP_S, RAMP_S, &|_| false)
             .await;
         self.offer("warm-up", 0.0, WARM_UP_S, &|_| false).await;
-        let (served, cpu_s) = (self.responses(OK), rig.cpu_s()?);
+        let served = self.responses(OK);
+        rig.take_usage();
         let took_s = self.offer("capacity", 0.0, CAPACITY_S, &|_| false).await;
-        figures.capacity_per_s = (self.responses(OK) - served) as f64 / took_s;
-        if plan.scenario == Scenario::Crowd {
-            figures.capacity_per_s /= REQUESTS_PER_VISIT;
-        }
-        let used_s = rig
-            .cpu_s()?
-            .into_iter()
-            .zip(cpu_s)
-            .map(|(after, before)| after - before);
-        figures.capacity_cpu = used_s.fold(0.0, f64::max) / took_s;
+        figures.capacity_per_s =
+            (self.responses(OK) - served) as f64 / took_s / self.load.requests_per_operation();
+        let usage = rig.take_usage();
+        figures.capacity_cpu = usage.charged_s / took_s;
+        figures.speed_correction = usage.speed();
         *self.load.retries.mode.lock() = Mode::OpenLoop;
         // The closed loop ignored `retry_after_ms`, which may therefore be at its maximum.
         self.offer("settle", 0.0, 3.0 * PATIENCE_S, &|driver| {
@@ -196,7 +193,8 @@ impl Driver {
         Ok(())
     }
 
-    async fn peak(&mut self, plan: Plan, figures: &mut Figures) {
+    async fn peak(&mut self, plan: Plan, rig: &Rig, figures: &mut Figures) {
+        rig.take_usage();
         let (capacity, before) = (figures.capacity_per_s, self.load.acked());
         let shed = self.responses(Code::Overloaded.name());
         let rate = plan.factor * capacity;
@@ -206,15 +204,17 @@ impl Driver {
             .offer("peak", rate, (1.0 - ONSET) * plan.seconds, &|_| false)
             .await;
         let took_s = onset_s + steady_s;
+        figures.speed_correction /= rig.take_usage().speed();
         figures.goodput = (self.load.acked() - after_onset) as f64 / steady_s / capacity;
         figures.goodput_with_onset = (self.load.acked() - before) as f64 / took_s / capacity;
         figures.sent_factor = (self.load.state.lock().started - before) as f64 / took_s / capacity;
         figures.shed_in_peak = self.responses(Code::Overloaded.name()) - shed;
         figures.backlog = self.load.pending();
+        let in_flight = capacity * DRAINED_S * self.load.requests_per_operation();
         // Even an ideal server must wait for a client that has just backed off.
-        let work_s = figures.backlog as f64 / (capacity * (1.0 - CALM_FACTOR));
+        let work_s = (figures.backlog as f64 - in_flight) / (capacity * (1.0 - CALM_FACTOR));
         figures.ideal_drain_s = work_s.max(BACKOFF_MS_MAX as f64 / 1e3);
-        let has_drained = |driver: &Self| driver.load.pending() as f64 <= capacity * DRAINED_S;
+        let has_drained = |driver: &Self| driver.load.pending() as f64 <= in_flight;
         let is_over =
             |driver: &Self| has_drained(driver) || driver.last_success.elapsed().as_secs_f64() > PATIENCE_S;
         let limit_s = PATIENCE_S.max(2.0 * figures.ideal_drain_s);

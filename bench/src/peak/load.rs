@@ -38,7 +38,7 @@ const BATCH: usize = 6;
 /// The messages that a visitor loads.
 const SCREEN: usize = 20;
 
-pub const REQUESTS_PER_VISIT: f64 = 5.0;
+const REQUESTS_PER_VISIT: f64 = 5.0;
 
 pub struct Load {
     pub retries: Arc<Retries>,
@@ -131,6 +131,13 @@ impl Load {
         }
     }
 
+    pub fn requests_per_operation(&self) -> f64 {
+        match self.scenario {
+            Scenario::Crowd => REQUESTS_PER_VISIT,
+            _ => 1.0,
+        }
+    }
+
     pub fn acked(&self) -> usize {
         self.state.lock().acked.len()
     }
@@ -182,11 +189,9 @@ impl Load {
         };
         try_join_all((0..count.max(users)).map(|turn| self.send(turn % users, turn / edges % CHANNELS)))
             .await?;
-        if self.scenario != Scenario::Api {
-            // An empty store has a higher capacity than the one that drains the backlog.
-            for channel in 0..CHANNELS {
-                try_join_all((0..users).map(|user| self.send(user, channel))).await?;
-            }
+        // An empty store has a higher capacity than the one that drains the backlog.
+        for channel in 0..CHANNELS {
+            try_join_all((0..users).map(|user| self.send(user, channel))).await?;
         }
         Ok(())
     }

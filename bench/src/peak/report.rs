@@ -23,6 +23,9 @@ pub const OTHER_APP_LATENCY_MAX: Duration = Duration::from_secs(2);
 /// A capacity is valid if a throttled node used this much of its CPU share. An understated one would inflate the goodput.
 const SATURATION_MIN: f64 = 0.85;
 
+/// A case is valid if a slower machine earned a throttled node no more than this factor of CPU time.
+const SPEED_CORRECTION_MAX: f64 = 1.25;
+
 /// A case is valid if the generator never stalled for longer.
 const GENERATOR_STALL_S_MAX: f64 = 1.0;
 
@@ -44,8 +47,10 @@ pub struct Case {
 #[derive(Default, Serialize)]
 pub struct Figures {
     pub capacity_per_s: f64,
-    /// The cores that the busiest core node used at that rate.
+    /// The cores that the busiest throttled node used at that rate, at the machine's nominal speed.
     pub capacity_cpu: f64,
+    /// The factor on its CPU time that made up for a change of the machine's speed between that measurement and the peak.
+    pub speed_correction: f64,
     /// First attempts during the peak, relative to the capacity. It is below the plan's factor if all senders were busy.
     pub sent_factor: f64,
     pub goodput: f64,
@@ -150,6 +155,10 @@ impl Case {
             figures.capacity_cpu >= SATURATION_MIN * plan.cpu_share.unwrap_or(0.0),
             "the closed loop did not saturate a core node (see --writers)",
         );
+        findings.require(
+            figures.speed_correction <= SPEED_CORRECTION_MAX,
+            "the machine slowed down during the peak",
+        );
         findings
     }
 }
@@ -167,11 +176,12 @@ impl Display for Case {
         let Self { plan, figures } = self;
         write!(
             f,
-            "{plan}: capacity {:.0}/s, sent {:.1} x, goodput {:.2}, drain {:.1} s (ideal {:.1}), {:.2} proposals each, \
+            "{plan}: capacity {:.0}/s, sent {:.1} x, goodput {:.2} (CPU time x {:.2}), drain {:.1} s (ideal {:.1}), {:.2} proposals each, \
              other app {:.3} timely, ban {:.2} s; {}",
             figures.capacity_per_s,
             figures.sent_factor,
             figures.goodput,
+            figures.speed_correction,
             figures.drain_s.unwrap_or(f64::INFINITY),
             figures.ideal_drain_s,
             figures.proposals_per_operation,

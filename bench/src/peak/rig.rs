@@ -17,8 +17,7 @@ use throng_harness::observe::{self, Metrics};
 use throng_harness::process::{Binary, Running, log_file};
 
 use super::{PeakArgs, Plan, Scenario};
-use crate::fanout::machine;
-use crate::throttle::Throttle;
+use crate::throttle::{Accounting, Throttle, Usage};
 
 /// Dropping it kills the processes.
 pub struct Rig {
@@ -26,6 +25,7 @@ pub struct Rig {
     pub observed: Vec<(String, String)>,
     pub ctl: Ctl,
     plan: Plan,
+    accounting: Accounting,
     throttles: Vec<Throttle>,
     processes: Vec<Running>,
     addresses: Addresses,
@@ -43,6 +43,11 @@ impl Rig {
         let mut rig = Self {
             observed: Vec::new(),
             plan,
+            accounting: if args.raw_cpu_time {
+                Accounting::CpuTime
+            } else {
+                Accounting::ConstantSpeed
+            },
             throttles: Vec::new(),
             processes: Vec::new(),
             addresses: Addresses {
@@ -100,7 +105,9 @@ impl Rig {
     /// Applies the plan's CPU share and link rate.
     pub fn restrict(&mut self) -> Result<()> {
         if let Some(share) = self.plan.cpu_share {
-            let throttles = self.cores().map(|pid| Throttle::start(pid, share));
+            let throttles = self
+                .cores()
+                .map(|pid| Throttle::start(pid, share, self.accounting));
             self.throttles = throttles.collect::<Result<_>>()?;
         }
         let paths = self.plan.core_nodes as f64;
@@ -115,9 +122,12 @@ impl Rig {
         self.net.calm();
     }
 
-    /// The CPU seconds of each core node so far.
-    pub fn cpu_s(&self) -> Result<Vec<f64>> {
-        self.cores().map(|pid| machine::cpu_s(&[pid])).collect()
+    /// The usage of the busiest throttled node since the last call.
+    pub fn take_usage(&self) -> Usage {
+        let usages = self.throttles.iter().map(Throttle::take_usage);
+        usages
+            .max_by(|a, b| a.charged_s.total_cmp(&b.charged_s))
+            .unwrap_or_default()
     }
 
     /// The leader and the term of each shard.
