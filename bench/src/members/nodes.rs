@@ -73,16 +73,9 @@ impl Nodes<'_> {
             (before, per_scrape) = (now, per_scrape.min(now.saturating_sub(before)));
         }
         operation.await?;
-        // An outbox commits its acknowledgement after the reply.
-        let (mut entries, mut retries) = self.settle().await?;
-        for _ in 0..IDLE_ENTRIES_MAX {
-            sleep(SETTLE_POLL).await;
-            let (now, lagging) = self.settle().await?;
-            retries += 1 + lagging;
-            if std::mem::replace(&mut entries, now) == now {
-                break;
-            }
-        }
+        // An outbox commits its acknowledgement just after the reply. Until then, the replicas could appear settled.
+        sleep(SETTLE_POLL).await;
+        let (_, retries) = self.settle().await?;
         let touched = self.records().await?.checked_sub(before);
         let touched = touched.context("a core node has restarted")?;
         Ok(touched.saturating_sub(retries * per_scrape))
