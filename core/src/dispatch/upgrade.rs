@@ -57,7 +57,7 @@ pub(super) async fn commit(
     done(propose_unless_idle(replica, command).await?)
 }
 
-/// Refuses unless a shard has a feature. The caller has confirmed that the replica leads.
+/// Refuses unless a shard has a feature. A refusal is final only if the caller has confirmed that the replica leads.
 pub(super) fn require(ctx: &Context, replica: &Replica, feature: Feature) -> Result<(), Refusal> {
     feature.check(settled_level(ctx, replica, feature.gate)?)
 }

@@ -2,7 +2,7 @@
 //!
 //! While this node leads a shard, it sends the outbox records to the leaders of their target shards, in order and in batches, and
 //! retries until they are committed there; then it acknowledges and deletes them. The records are replicated state, committed
-//! with their cause, so the sender is stateless and any later leader resumes where this one stopped. The receiver deduplicates.
+//! with their cause, so the sender stores nothing and any later leader resumes where this one stopped. The receiver deduplicates.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Applies rate limits to a session's requests: the refusal cache and the history limit before a request starts, and their
-//! updates when it ends.
+//! updates when it ends. Large sends and edits also wait here for their share of the memory budget.
 
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
