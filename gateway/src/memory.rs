@@ -258,7 +258,12 @@ mod tests {
         let (sends, ()) = tokio::join!(join_all((0..100).map(|_| send("busy"))), async {
             tokio::time::advance(LANE_WAIT_MAX / 2).await;
             assert_eq!(memory.pressure(), Pressure::Calm);
-            assert!(send("quiet").await.is_ok());
+            let burst = (0..10).map(|_| async {
+                let admission = send("quiet").await;
+                tokio::task::yield_now().await;
+                admission.is_ok()
+            });
+            assert_eq!(join_all(burst).await, [true; 10]);
         });
         // Eight fill the capacity, and one its app's share of the reserve.
         assert_eq!(sends.iter().flatten().count(), 9);

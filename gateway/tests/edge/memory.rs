@@ -5,10 +5,14 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use throng_gateway::Gateway;
 use throng_protocol::code::Code;
+use throng_protocol::ids::ClientMessageId;
+use throng_protocol::message::{self, Message};
+use throng_protocol::model::Change;
 
 use crate::client::{Client, in_time};
+use crate::frames;
 use crate::metrics::metric;
-use crate::stand_in::Edge;
+use crate::stand_in::{Edge, at, channel, group};
 
 const BUDGET: usize = 1 << 20;
 const BODY: Bytes = Bytes::from_static(&[b'x'; 30_000]);
@@ -48,6 +52,42 @@ async fn rings_share_the_budget_and_evicted_entries_come_from_pages() {
     wait_for(&edge, "throng_gateway_ring_bytes", |bytes| bytes < BUDGET / 2).await;
     ann.subscribe(1, Some(0)).await;
     ann.take(1, 0, MESSAGES).await;
+}
+
+#[tokio::test]
+async fn a_large_send_or_edit_counts_towards_the_budget_while_it_is_in_progress() {
+    let send = message::Send {
+        body: BODY,
+        ..frames::send(1, 1, 1)
+    };
+    let edit = message::Change {
+        request: 1,
+        group: group(),
+        channel: channel(1),
+        client_message_id: ClientMessageId(1),
+        first_attempt_ms: 1,
+        target: at(1),
+        change: Change::Modify {
+            body: BODY,
+            mentions: None,
+        },
+    };
+    for request in [Message::from(send), edit.into()] {
+        let edge = Edge::start().await;
+        let mut ann = Client::open(&edge, "ann").await;
+        let mut held = edge.core.hold_grant.arm();
+        ann.write_frame(request).await;
+        held.reached().await;
+        wait_for(&edge, "throng_gateway_memory_used_bytes", |bytes| {
+            bytes > BODY.len()
+        })
+        .await;
+        held.release();
+        wait_for(&edge, "throng_gateway_memory_used_bytes", |bytes| {
+            bytes < BODY.len()
+        })
+        .await;
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,8 @@
 //! the longest group of the longest app, low priority first.
 //!
 //! With the round robin alone, a quiet app would still wait for a busy app's request to finish. A small reserve on top of the capacity
-//! therefore admits groups without a backlog at once, like the sparse flows of FQ-CoDel.
+//! therefore admits groups without a backlog at once, like the sparse flows of FQ-CoDel. It is also a bulkhead: a group keeps its share
+//! for as long as its requests overtake those that fill the capacity, which are then waiting for something else, such as a slow hook.
 //!
 //! `protocol/transport/src/fair_gate.rs` wraps this module in an asynchronous semaphore. `core/src/shard/queues.rs` uses that for a
 //! shard leader's proposals and history reads, and edges for their requests to core nodes and their history cache.
@@ -27,6 +28,9 @@ pub const LOW_PRIORITY_BACKLOG_MAX: usize = 128;
 
 /// The number of apps that can use their whole share of a reserve at once. A group may use half of its app's share.
 const RESERVE_SHARES: usize = 4;
+
+/// A request has overtaken the others if less than one part in this many of the capacity was released while it ran.
+const OVERTAKING_DIVISOR: usize = 4;
 
 /// How a request is treated under load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,7 +110,7 @@ type FlowKey = (AppKey, Option<GroupId>);
 pub struct Bounds {
     /// Requests start to wait once the total cost in flight reaches this.
     pub capacity: usize,
-    /// Additional cost in flight for groups without a backlog.
+    /// Additional cost in flight for groups that have no backlog, or overtake the others.
     pub reserve: usize,
     /// The maximum total cost of waiting requests.
     pub backlog: usize,
@@ -117,8 +121,8 @@ pub struct Bounds {
 #[must_use]
 pub struct Slot {
     cost: usize,
-    /// The flow that is charged, if the slot is from the reserve.
-    reserved_by: Option<Box<FlowKey>>,
+    /// For a slot from the reserve, the flow that is charged and the value of [`Scheduler::released`] at its admission.
+    reserved_by: Option<Box<(FlowKey, usize)>>,
 }
 
 /// Why a request was refused without being executed.
@@ -144,6 +148,8 @@ pub struct Scheduler<T> {
     bounds: Bounds,
     /// The cost in flight, without the reserve. Requests wait only while it is at least the capacity.
     in_flight: usize,
+    /// The wrapping sum of the cost that has left `in_flight`.
+    released: usize,
     reserve: Reserve,
     waiting: RoundRobin<AppKey, RoundRobin<Option<GroupId>, Fifo<T>>>,
 }
@@ -154,6 +160,7 @@ impl<T> Scheduler<T> {
         Self {
             bounds,
             in_flight: 0,
+            released: 0,
             reserve: Reserve::default(),
             waiting: RoundRobin::default(),
         }
@@ -206,12 +213,8 @@ impl<T> Scheduler<T> {
             });
             (group, app.cost())
         });
-        if group_backlog == 0 && self.reserve.take(&key, cost, self.bounds.reserve) {
-            let slot = Slot {
-                cost,
-                reserved_by: Some(Box::new(key)),
-            };
-            return decide(request, Ok(slot));
+        if group_backlog == 0 && self.reserve.has_room(&key, self.bounds.reserve) {
+            return decide(request, Ok(self.admit_to_reserve(key, cost)));
         }
         if is_low && app_backlog >= LOW_PRIORITY_BACKLOG_MAX {
             return decide(request, Err(Shed::LowPriority));
@@ -239,9 +242,14 @@ impl<T> Scheduler<T> {
     /// Returns a slot, and offers the capacity to the waiting requests in turn. `offer` gives the slot back if its request was
     /// cancelled.
     pub fn release(&mut self, slot: Slot, mut offer: impl FnMut(T, Slot) -> Option<Slot>) {
-        match slot.reserved_by {
-            Some(key) => self.reserve.give_back(&key, slot.cost, self.bounds.reserve),
-            None => self.in_flight -= slot.cost,
+        if let Some((key, released_before)) = slot.reserved_by.as_deref() {
+            self.reserve.give_back(key, slot.cost, self.bounds.reserve);
+            if self.released.wrapping_sub(*released_before) < self.bounds.capacity / OVERTAKING_DIVISOR {
+                self.refill_share(key, &mut offer);
+            }
+        } else {
+            self.in_flight -= slot.cost;
+            self.released = self.released.wrapping_add(slot.cost);
         }
         while self.in_flight < self.bounds.capacity
             && let Some(next) = self.waiting.pop()
@@ -249,6 +257,27 @@ impl<T> Scheduler<T> {
             if let Some(unused) = offer(next.request, self.admit(next.cost)) {
                 self.in_flight -= unused.cost;
             }
+        }
+    }
+
+    /// Offers a group's share of the reserve to its waiting requests.
+    fn refill_share(&mut self, key: &FlowKey, mut offer: impl FnMut(T, Slot) -> Option<Slot>) {
+        let (app, group) = key;
+        while let Some(next) = self.waiting.update(app.clone(), |app| {
+            let fits = |cost| self.reserve.can_spare(key, cost, self.bounds.reserve);
+            app.update(group.clone(), |group| group.pop_if(fits))
+        }) {
+            if let Some(unused) = offer(next.request, self.admit_to_reserve(key.clone(), next.cost)) {
+                self.reserve.give_back(key, unused.cost, self.bounds.reserve);
+            }
+        }
+    }
+
+    fn admit_to_reserve(&mut self, key: FlowKey, cost: usize) -> Slot {
+        self.reserve.take(&key, cost, self.bounds.reserve);
+        Slot {
+            cost,
+            reserved_by: Some(Box::new((key, self.released))),
         }
     }
 }
@@ -262,8 +291,8 @@ struct Reserve {
 }
 
 impl Reserve {
-    fn take(&mut self, key: &FlowKey, cost: usize, size: usize) -> bool {
-        let has_room = self.total < size
+    fn has_room(&self, key: &FlowKey, size: usize) -> bool {
+        self.total < size
             && self
                 .by_app
                 .get(&key.0)
@@ -271,14 +300,22 @@ impl Reserve {
             && self
                 .by_group
                 .get(key)
-                .is_none_or(|used| *used < Self::group_share(size));
-        if has_room {
-            self.total += cost;
-            let charge = Self::charge(cost, size);
-            *self.by_app.entry(key.0.clone()).or_default() += charge;
-            *self.by_group.entry(key.clone()).or_default() += charge;
-        }
-        has_room
+                .is_none_or(|used| *used < Self::group_share(size))
+    }
+
+    /// Whether a request fits, and leaves room for the next group of its app, and a whole share for another app or for moderation.
+    fn can_spare(&self, key: &FlowKey, cost: usize, size: usize) -> bool {
+        let app_share = size / RESERVE_SHARES;
+        self.has_room(key, size)
+            && self.total + cost + app_share <= size
+            && self.by_app.get(&key.0).unwrap_or(&0) + Self::charge(cost, size) < app_share
+    }
+
+    fn take(&mut self, key: &FlowKey, cost: usize, size: usize) {
+        self.total += cost;
+        let charge = Self::charge(cost, size);
+        *self.by_app.entry(key.0.clone()).or_default() += charge;
+        *self.by_group.entry(key.clone()).or_default() += charge;
     }
 
     fn give_back(&mut self, key: &FlowKey, cost: usize, size: usize) {

@@ -58,6 +58,11 @@ impl<T> Fifo<T> {
         }
     }
 
+    /// Removes the entry to serve next if its cost `fits`.
+    pub fn pop_if(&mut self, fits: impl FnOnce(usize) -> bool) -> Option<Entry<T>> {
+        fits(self.entries.front()?.cost).then(|| self.remove(0))?
+    }
+
     fn remove(&mut self, index: usize) -> Option<Entry<T>> {
         self.entries
             .remove(index)

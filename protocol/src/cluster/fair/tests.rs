@@ -65,6 +65,10 @@ impl Harness {
             return false;
         };
         self.scheduler.release(slot, |request, slot| {
+            if request < self.cancelled_below {
+                self.shed.push((request, Shed::Timeout));
+                return Some(slot);
+            }
             self.running.push_back(slot);
             self.admitted.push(request);
             None
@@ -155,6 +159,41 @@ fn the_reserve_admits_other_groups_other_apps_and_moderation_during_a_flood() {
     assert_eq!(harness.admitted[4..], [21, 22]);
 }
 
+#[test]
+fn a_group_keeps_its_share_of_the_reserve_only_while_it_overtakes_the_others() {
+    for (finished_first, overtakes) in [(0, true), (1, true), (2, false)] {
+        let mut harness = Harness::new(8, 100);
+        harness.scheduler.set_capacity(8);
+        harness.submit_many(&flow(0, 0), 20);
+        harness.submit_many(&flow(1, 0), 5);
+        let reserved = harness.running.pop_back().unwrap();
+        harness.running.insert(finished_first, reserved);
+        (0..finished_first).for_each(|_| assert!(harness.finish()));
+        harness.admitted.clear();
+        harness.finish();
+        assert_eq!(harness.admitted, Vec::from_iter(overtakes.then_some(21)));
+    }
+}
+
+#[test]
+fn overtaking_groups_leave_reserve_for_a_newcomer_and_return_the_slots_of_cancelled_requests() {
+    for (apps, groups, newcomer) in [(1, 2, flow(0, 2)), (8, 1, flow(0, 0).with(Priority::Moderation))] {
+        let mut harness = Harness::new(16, 100);
+        harness.scheduler.set_capacity(8);
+        harness.submit(flow(9, 0), 7);
+        // These two never finish.
+        harness.running.clear();
+        (0..apps * groups).for_each(|index| harness.submit_many(&flow(index % apps, index / apps), 10));
+        (0..harness.running.len()).for_each(|_| assert!(harness.finish()));
+        harness.submit(newcomer, 1);
+        assert_eq!(harness.admitted.last(), Some(&(harness.submitted - 1)));
+        harness.cancelled_below = harness.submitted;
+        harness.drain();
+        assert!(!harness.shed.is_empty());
+        assert_eq!(harness.scheduler.reserve.total, 0);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
@@ -183,16 +222,19 @@ proptest! {
         steps in vec((0..3usize, 0..3usize, 1..5usize, any::<bool>(), 0..3u8), 0..200),
         reserve in 0..20usize,
         backlog in 0..60usize,
+        capacity in 1..20usize,
     ) {
         let mut harness = Harness::new(reserve, backlog);
+        harness.scheduler.set_capacity(capacity);
         for (app, group, cost, is_low, finishes) in &steps {
             harness.submit(flow(*app, *group).low_if(*is_low), *cost);
             if *finishes == 0 {
+                harness.running.rotate_right(harness.running.len().min(*cost));
                 harness.finish();
             }
             let scheduler = &harness.scheduler;
             prop_assert!(scheduler.waiting.cost() <= backlog);
-            prop_assert!(scheduler.in_flight <= 4 && scheduler.reserve.total < reserve + 4);
+            prop_assert!(scheduler.in_flight < capacity + 4 && scheduler.reserve.total < reserve + 4);
             prop_assert!(scheduler.waiting.cost() == 0 || scheduler.in_flight > 0);
         }
         let mut last = BTreeMap::new();
