@@ -315,7 +315,7 @@ impl Upstream {
         let mut named = shard.and_then(|shard| self.leader(shard));
         let mut last = Cow::from("no core node was reached");
         let (mut tries, mut stopped, mut older) = (0, 0, 0);
-        // Whether an earlier attempt may have been executed.
+        // Whether an attempt that has ended may have been executed. An unanswered one is in doubt only until its response.
         let (mut open, mut unanswered) = (false, Unanswered::new());
         while !by.passed() {
             let node = named.take().unwrap_or_else(|| self.next(shard, &nodes, tries));
@@ -333,7 +333,8 @@ impl Upstream {
                 }
                 Err(AttemptError::Silent { text, sent }) => {
                     self.metrics.upstream_failures.inc();
-                    (last, open) = (text.into(), open || sent);
+                    let is_lost = sent && unanswered.iter().all(|(pending, _)| *pending != node);
+                    (last, open) = (text.into(), open || is_lost);
                     if tries >= nodes.len() {
                         self.refresh_map_and_pause(by).await;
                     }
@@ -374,7 +375,10 @@ impl Upstream {
                         return Err(Refused::new(Code::StoreFailed, text));
                     }
                 }
-                other => return Err(final_refusal(other, open && !request.spec().is_harmless)),
+                other => {
+                    let is_in_doubt = open || !unanswered.is_empty();
+                    return Err(final_refusal(other, is_in_doubt && !request.spec().is_harmless));
+                }
             }
         }
         Err(Refused::unavailable(last))

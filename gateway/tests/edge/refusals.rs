@@ -128,6 +128,25 @@ async fn an_unanswered_request_is_not_sent_again_on_the_same_lane() {
 }
 
 #[tokio::test]
+async fn a_late_refusal_of_the_only_attempt_leaves_no_doubt() {
+    let edge = Edge::start().await;
+    let mut client = Client::open(&edge, "ann").await;
+    edge.core.refuse_appends.lock().push(refusal(Code::Overloaded));
+    let mut held = edge.core.hold_append.arm();
+    let failures = async || metric(&edge.metrics().await, "throng_gateway_upstream_failures_total");
+    let (answer, ()) = tokio::join!(client.send(1, 1, "a"), async {
+        held.reached().await;
+        let before = failures().await;
+        in_time("the timeout of the attempt", async {
+            while failures().await <= before {}
+        })
+        .await;
+        held.release();
+    });
+    assert!(matches!(answer, Message::Error(error) if error.code == Code::Overloaded.number()));
+}
+
+#[tokio::test]
 async fn a_send_is_retried_while_the_shard_does_not_know_a_new_channel() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;

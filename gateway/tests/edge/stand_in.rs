@@ -126,6 +126,8 @@ pub struct State {
     pub hold_grant: Hold,
     /// Holds the response to the next channel lookup.
     pub hold_channel: Hold,
+    /// Holds the response to the next send.
+    pub hold_append: Hold,
     /// Holds the next page of a catch-up.
     pub hold_catch_up: Hold,
     /// While set, page reads are held. They are refused once it is cleared.
@@ -754,6 +756,10 @@ impl State {
                 request: GroupRequest::Channel { .. },
                 ..
             } => Some(&self.hold_channel),
+            Request::Shard {
+                request: cluster::ShardRequest::Append(_),
+                ..
+            } => Some(&self.hold_append),
             Request::Channel {
                 request:
                     ChannelRequest::Page {
