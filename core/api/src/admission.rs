@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
@@ -72,8 +72,8 @@ pub struct Call {
 #[derive(Debug, Clone, Copy)]
 pub struct Excess;
 
-/// The middleware that keeps a [`Call`] until its response.
-pub async fn track(State(admission): State<Arc<Admission>>, mut request: Request, next: Next) -> Response {
+/// Runs a request, and keeps its [`Call`] until the response.
+pub async fn track(admission: Arc<Admission>, mut request: Request, next: Next) -> Response {
     let call = Arc::new(Call {
         admission,
         share: OnceLock::new(),

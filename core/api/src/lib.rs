@@ -85,7 +85,10 @@ pub mod webhooks;
 use std::fmt;
 use std::sync::Arc;
 
+use axum::extract::{self, State};
 use axum::http::Uri;
+use axum::middleware::Next;
+use axum::response::Response;
 use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, MetaRequest, Refusal, Reply, Request};
@@ -169,22 +172,29 @@ fn unexpected(reply: &Reply) -> ApiError {
     })
 }
 
+/// The only middleware. Each layer would clone all inner ones for every call, and do so before admission control can bound that work.
+async fn around_handler(
+    State((known, admission)): State<(Arc<KnownParameters>, Arc<Admission>)>,
+    mut request: extract::Request,
+    next: Next,
+) -> Response {
+    parameters::measure_body(&known, &mut request).await;
+    admission::track(admission, request, next).await
+}
+
 /// Builds the router with all endpoints and the OpenAPI document.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {
     let operations = openapi::operations();
     let router = routes::router(&operations);
     let parameters = Arc::new(KnownParameters::new(operations));
+    let shared = (
+        Arc::clone(&parameters),
+        Arc::new(Admission::new(cluster.overloads())),
+    );
     router
         .fallback(async |uri: Uri| ApiError::no_such_path(uri.path()))
         .method_not_allowed_fallback(async || ApiError::no_such_method())
-        .layer(middleware::from_fn_with_state(
-            Arc::clone(&parameters),
-            parameters::measure_body,
-        ))
-        .layer(middleware::from_fn_with_state(
-            Arc::new(Admission::new(cluster.overloads())),
-            admission::track,
-        ))
+        .layer(middleware::from_fn_with_state(shared, around_handler))
         .with_state(Api {
             cluster,
             keys: Arc::default(),

@@ -4,13 +4,10 @@
 //! request run with the app's rights.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
-use axum::extract::{MatchedPath, Query, Request, State};
+use axum::extract::{MatchedPath, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Uri, header};
-use axum::middleware::Next;
-use axum::response::Response;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 
@@ -77,16 +74,13 @@ fn given(uri: &Uri) -> Result<Vec<String>, ApiError> {
 
 /// Measures a body of unknown length on an operation that takes none, so that the empty chunked body of some
 /// proxies is accepted. A longer body is left to be rejected.
-pub async fn measure_body(
-    State(known): State<Arc<KnownParameters>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
+pub async fn measure_body(known: &KnownParameters, request: &mut Request) {
+    if !request.headers().contains_key(header::TRANSFER_ENCODING) {
+        return;
+    }
     let operation = known.operation(request.extensions().get(), request.method());
-    if operation.is_none_or(|known| known.takes_body)
-        || !request.headers().contains_key(header::TRANSFER_ENCODING)
-    {
-        return next.run(request).await;
+    if operation.is_none_or(|known| known.takes_body) {
+        return;
     }
     let mut bytes = 0;
     while bytes < OBJECT_BYTES_MIN {
@@ -101,7 +95,6 @@ pub async fn measure_body(
             }
         };
     }
-    next.run(request).await
 }
 
 /// Whether the request has a body that is, or may be, more than the `{}` that many clients send by default.

@@ -8,9 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::Request;
 use axum::http::{Extensions, HeaderValue, header};
-use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -78,7 +76,7 @@ impl Slots {
 }
 
 async fn run(limit: usize, port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
-    let router = router(cluster).layer(middleware::from_fn(with_timeout));
+    let router = router(cluster);
     let slots = Arc::new(Slots {
         free: Arc::new(Semaphore::new(limit)),
         spare: limit / SPARE_CONNECTIONS_DIVISOR,
@@ -154,10 +152,14 @@ async fn connection(handshake: TcpHandshake, router: Router, slots: Arc<Slots>, 
     let busy_until = Arc::new(Mutex::new(Instant::now() + HANDSHAKE_TIMEOUT));
     let shared = (Arc::clone(&slots), Arc::clone(&busy_until));
     let service = service_fn(move |request: hyper::Request<Incoming>| {
+        let limit = request_timeout(request.uri().path());
         let response = router.call(request.map(|body| unread.track(body)));
         let (slots, busy_until) = shared.clone();
         let respond = async move {
-            let mut response: Response = response.await?;
+            let mut response: Response = match timeout(limit, response).await {
+                Ok(response) => response?,
+                Err(_) => ApiError::too_slow().into_response(),
+            };
             slots.delay_excess(response.extensions()).await;
             *busy_until.lock() = Instant::now() + CROWDING_CHECK_INTERVAL;
             if slots.is_crowded() {
@@ -209,15 +211,11 @@ async fn accept_tls(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
     handshake.finish().await.map(Some)
 }
 
-/// Applies the request timeout, which covers both the cluster and a slow body.
-async fn with_timeout(request: Request, next: Next) -> Response {
-    let long_poll = match request.uri().path() {
-        "/v1/events" => EVENTS_WAIT_MAX,
-        _ => Duration::ZERO,
-    };
-    match timeout(REQUEST_TIMEOUT + long_poll, next.run(request)).await {
-        Ok(response) => response,
-        Err(_) => ApiError::too_slow().into_response(),
+/// The timeout of a request, which covers both the cluster and a slow body.
+fn request_timeout(path: &str) -> Duration {
+    match path {
+        "/v1/events" => REQUEST_TIMEOUT + EVENTS_WAIT_MAX,
+        _ => REQUEST_TIMEOUT,
     }
 }
 
