@@ -64,8 +64,11 @@ pub(crate) const SEARCH_REFILL_CANDIDATES: usize = 200;
 /// The candidates that a search verifies before it yields. Each may have 16 KiB to tokenize.
 pub(crate) const SEARCH_CANDIDATES_AT_ONCE: usize = 8;
 
-/// The maximum wait in the commit queue or the read queue. The refusal must reach an edge before the edge looks for another
-/// leader, after 900 ms.
+/// The maximum wait in the commit queue or the read queue of a request with a deadline: the highest latency that its sender's window aims
+/// for. A lower one would refuse admitted work whenever a checkpoint slows the node.
+pub(crate) const ADMITTED_WAIT_MAX: Duration = Duration::from_millis(750);
+
+/// The same for other requests. The refusal must reach an edge of 0.2.0 before it repeats the request, after 900 ms.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The longest that a batch of imported messages waits for the shard's other batches: half of [`BACK_END_ATTEMPT_TIMEOUT`].

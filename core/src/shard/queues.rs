@@ -17,7 +17,7 @@ use super::crowd::{Crowds, Source};
 use super::writers::Writers;
 use crate::counters::Counters;
 use crate::limits::{
-    COMMIT_QUEUE, COMMIT_UNIT_BYTES, DEFERRED_PROPOSALS_MAX, QUEUE_WAIT_MAX, READ_QUEUE,
+    ADMITTED_WAIT_MAX, COMMIT_QUEUE, COMMIT_UNIT_BYTES, DEFERRED_PROPOSALS_MAX, QUEUE_WAIT_MAX, READ_QUEUE,
     SHARED_COMMIT_CAPACITY_MIN, SHARED_COMMIT_CAPACITY_PER_MS, SHARED_COMMIT_FULL_QUEUES,
 };
 use crate::raft::Urgency;
@@ -115,7 +115,7 @@ impl Queues {
 
 /// A request leaves a queue when its caller gives up.
 fn wait_max() -> Duration {
-    work::remaining().map_or(QUEUE_WAIT_MAX, |time| time.min(QUEUE_WAIT_MAX))
+    work::remaining().map_or(QUEUE_WAIT_MAX, |time| time.min(ADMITTED_WAIT_MAX))
 }
 
 /// A queue's share of the bandwidth-delay product of a commit.

@@ -92,18 +92,33 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
         low(&inn, &quiet, 4),
         append(&inn, &quiet, 5, "hello"),
     ];
+    let (writer, reader) = edge.lane(leader, WORK_LANE).await;
+    let client = RpcClient::new(writer, reader);
+    let admitted = append(&hall, &grant, 6, "admitted")
+        .encode(client.version())
+        .unwrap();
     let sending = async {
         let flood = send(flood);
         until_async("the flood waits", async || proposals().await >= before + FLOOD).await;
         let probes = send(probes);
+        let admitted = tokio::spawn(async move {
+            let began = Instant::now();
+            let call = work::send(&client, admitted, began + Duration::from_secs(60), None).await;
+            let answer = call.unwrap().response().await.unwrap();
+            assert!(
+                began.elapsed() >= Duration::from_millis(750),
+                "a deadline allows a longer wait"
+            );
+            decode_answer(&answer, client.version()).ok()
+        });
         until_async("the probes wait", async || {
-            proposals().await >= before + FLOOD + 4
+            proposals().await >= before + FLOOD + 5
         })
         .await;
-        (flood, probes)
+        (flood, probes, admitted)
     };
     // The flood and the probes must all arrive within 3 s, when the first proposal times out and makes room in the queue.
-    let (flood, probes) = slowed(10, sending).await;
+    let (flood, probes, admitted) = slowed(10, sending).await;
     let refusal = |answer| match answer {
         Some(Err(Refusal::Code { code, text })) => (code, text.contains("low-priority")),
         other => panic!("{other:?}"),
@@ -117,6 +132,7 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
     let flood = flood.await.unwrap().into_iter().map(refusal);
     let shed = flood
         .chain(refusals)
+        .chain([refusal(admitted.await.unwrap())])
         .filter(|(code, _)| *code == Code::Overloaded);
     let shed = shed.count() as u64;
     assert!(shed > 2, "the backlog is refused after its wait");
