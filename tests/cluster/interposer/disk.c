@@ -2,7 +2,8 @@
  *
  * While the file named by THRONG_DISK_HOLD exists, every sync blocks, so a process that is killed meanwhile has synced nothing
  * since. While the file named by THRONG_DISK_FULL exists, writes to regular files fail with ENOSPC. As on a real disk, the first
- * of them is a short write instead.
+ * of them is a short write instead. THRONG_DISK_HOLD_CHECKPOINT blocks only the syncs of LMDB's file, and the file named by
+ * THRONG_DISK_DELAY contains the milliseconds that are added to every sync.
  *
  * LMDB syncs data with fdatasync, and writes its meta page through a descriptor opened with O_DSYNC, so those writes block too.
  */
@@ -11,7 +12,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -22,8 +25,19 @@ static int exists(const char *variable) {
     return path != NULL && access(path, F_OK) == 0;
 }
 
-static void hold(void) {
-    while (exists("THRONG_DISK_HOLD")) usleep(2000);
+static int is_lmdb(int fd) {
+    char link[32], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/data.mdb") != NULL;
+}
+
+static void hold(int fd) {
+    while (exists("THRONG_DISK_HOLD") || (exists("THRONG_DISK_HOLD_CHECKPOINT") && is_lmdb(fd))) usleep(2000);
+    FILE *delay = exists("THRONG_DISK_DELAY") ? fopen(getenv("THRONG_DISK_DELAY"), "re") : NULL;
+    if (delay == NULL) return;
+    unsigned ms;
+    if (fscanf(delay, "%u", &ms) == 1) usleep(ms * 1000);
+    fclose(delay);
 }
 
 static int is_file(int fd) {
@@ -55,7 +69,7 @@ static size_t total(const struct iovec *parts, int count) {
 
 static void hold_if_synchronous(int fd) {
     int flags = fcntl(fd, F_GETFL);
-    if (flags >= 0 && (flags & O_DSYNC)) hold();
+    if (flags >= 0 && (flags & O_DSYNC)) hold(fd);
 }
 
 #define REAL(type, name, ...) \
@@ -64,19 +78,19 @@ static void hold_if_synchronous(int fd) {
 
 int fdatasync(int fd) {
     REAL(int, fdatasync, int);
-    hold();
+    hold(fd);
     return real(fd);
 }
 
 int fsync(int fd) {
     REAL(int, fsync, int);
-    hold();
+    hold(fd);
     return real(fd);
 }
 
 int msync(void *start, size_t length, int flags) {
     REAL(int, msync, void *, size_t, int);
-    hold();
+    hold(-1);
     return real(start, length, flags);
 }
 

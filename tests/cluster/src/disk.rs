@@ -1,8 +1,9 @@
-//! Disk fault injection: an `LD_PRELOAD` library that blocks a node's fsyncs, or fails its writes with `ENOSPC`.
+//! Disk fault injection: an `LD_PRELOAD` library that blocks or delays a node's fsyncs, or fails its writes with `ENOSPC`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -20,6 +21,8 @@ pub fn build(dir: &Path) -> Result<PathBuf> {
 pub struct Disk {
     library: PathBuf,
     hold: PathBuf,
+    hold_checkpoint: PathBuf,
+    delay: PathBuf,
     full: PathBuf,
 }
 
@@ -30,6 +33,8 @@ impl Disk {
         Self {
             library: library.to_owned(),
             hold: file("hold"),
+            hold_checkpoint: file("hold-checkpoint"),
+            delay: file("delay"),
             full: file("full"),
         }
     }
@@ -39,6 +44,8 @@ impl Disk {
         command.env("LD_PRELOAD", &self.library);
         command
             .env("THRONG_DISK_HOLD", &self.hold)
+            .env("THRONG_DISK_HOLD_CHECKPOINT", &self.hold_checkpoint)
+            .env("THRONG_DISK_DELAY", &self.delay)
             .env("THRONG_DISK_FULL", &self.full);
     }
 
@@ -47,8 +54,23 @@ impl Disk {
         fs::write(&self.hold, "").context("holding the disk")
     }
 
+    /// Like [`Self::hold`], but only for LMDB's checkpoints: the WAL keeps working.
+    pub(crate) fn hold_checkpoint(&self) -> Result<()> {
+        fs::write(&self.hold_checkpoint, "").context("holding the checkpoints")
+    }
+
+    /// Adds a delay to every fsync until [`Self::release`].
+    pub(crate) fn delay(&self, delay: Duration) -> Result<()> {
+        fs::write(&self.delay, delay.as_millis().to_string()).context("slowing the disk")
+    }
+
+    /// Ends any hold or delay.
     pub fn release(&self) -> Result<()> {
-        fs::remove_file(&self.hold).context("releasing the disk")
+        let markers = [&self.hold, &self.hold_checkpoint, &self.delay].into_iter();
+        let removed = markers
+            .filter(|marker| marker.exists())
+            .try_for_each(fs::remove_file);
+        removed.context("releasing the disk")
     }
 
     /// Fails file writes with `ENOSPC` until [`Self::free`].

@@ -1,4 +1,4 @@
-//! A closed-loop load generator: each user sends to every channel through the SDK, one message at a time. Acks go into the ledger.
+//! A load generator: each user sends to every channel through the SDK, one message at a time. Acks go into the ledger.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use throng_client::{ChannelId, Class, Client, ClientMessageId, GroupId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use crate::ledger::{Acked, Ledger};
 use crate::process::Binary;
@@ -50,6 +50,8 @@ pub struct Timing {
     pub user: usize,
     /// The index of its channel.
     pub channel: usize,
+    /// When the pace called for the message.
+    pub due: Instant,
     /// The first attempt.
     pub sent: Instant,
     /// The arrival of the ack.
@@ -77,6 +79,26 @@ impl Load {
         clients: Vec<Client>,
         channels: Vec<String>,
         pace: Duration,
+        seed: u64,
+    ) -> Result<Self> {
+        Self::begin(clients, channels, pace, MissedTickBehavior::Delay, seed).await
+    }
+
+    /// Like [`Self::paced`], but open-loop: messages become due at a fixed rate, and queue at their sender while an ack is late.
+    pub(crate) async fn open_loop(
+        clients: Vec<Client>,
+        channels: Vec<String>,
+        pace: Duration,
+        seed: u64,
+    ) -> Result<Self> {
+        Self::begin(clients, channels, pace, MissedTickBehavior::Burst, seed).await
+    }
+
+    async fn begin(
+        clients: Vec<Client>,
+        channels: Vec<String>,
+        pace: Duration,
+        when_late: MissedTickBehavior,
         seed: u64,
     ) -> Result<Self> {
         let group = GroupId::new(GROUP).context("naming the group")?;
@@ -117,6 +139,8 @@ impl Load {
                     timings: Arc::clone(&load.timings),
                     random: StdRng::seed_from_u64(seed ^ (user as u64) << 32 ^ channel as u64),
                 };
+                let mut pace = interval(pace);
+                pace.set_missed_tick_behavior(when_late);
                 load.senders.spawn(sender.run(pace, load.stop.subscribe()));
             }
         }
@@ -158,14 +182,12 @@ struct Sender {
 }
 
 impl Sender {
-    async fn run(mut self, pace: Duration, stop: watch::Receiver<bool>) {
-        let mut pace = interval(pace);
-        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    async fn run(mut self, mut pace: Interval, stop: watch::Receiver<bool>) {
         for message in 1.. {
             if *stop.borrow() {
                 return;
             }
-            pace.tick().await;
+            let due = pace.tick().await.into_std();
             let client_id = (self.user as u64) << 40 | message;
             let body = self.body(message);
             let sent = Instant::now();
@@ -175,6 +197,7 @@ impl Sender {
             self.timings.lock().push(Timing {
                 user: self.user,
                 channel: self.channel,
+                due,
                 sent,
                 acked: Instant::now(),
             });

@@ -15,6 +15,7 @@ use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
 use throng_cluster::fallback;
 use throng_cluster::files;
+use throng_cluster::grey;
 use throng_cluster::history;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
@@ -86,6 +87,8 @@ enum Command {
         #[command(flatten)]
         common: Common,
     },
+    /// Stall and slow down disks, and cut single paths; check failover times, goodput, `ctl status` and the alerts
+    Grey(Grey),
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
     Operate(Operate),
     /// Upgrade from a release to this build and roll back, node by node; check compatibility with the release's clients
@@ -112,6 +115,21 @@ enum Command {
     Chart(Deploy),
     /// Run the Compose file's services as processes, and restart them; needs Linux, root and docker-compose
     Compose(Deploy),
+}
+
+#[derive(Debug, Args)]
+struct Grey {
+    /// Cases to run [default: all]
+    #[arg(long = "only", value_name = "CASE", value_delimiter = ',')]
+    cases: Vec<grey::Case>,
+    /// The `throng` binary of 0.2.0, for the case `failover` [default: a cached one, built on first use]
+    #[arg(long, value_name = "BINARY")]
+    baseline: Option<PathBuf>,
+    /// Prometheus's tool, which evaluates the alert rules
+    #[arg(long, value_name = "BINARY", default_value = "promtool")]
+    promtool: PathBuf,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -335,6 +353,7 @@ fn run(command: Command) -> Result<ExitCode> {
             let report = runtime.block_on(leader_kill::run(&orders))?;
             conclude(&report, common.json, report.holds(kills))
         }
+        Command::Grey(args) => runtime.block_on(args.run()),
         Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => {
             let (json, orders) = (args.common.json, args.orders()?);
@@ -390,6 +409,21 @@ fn regions_orders(
         phases: some_or_all(phases, &Phase::ALL),
         dir: common.dir()?,
     })
+}
+
+impl Grey {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = grey::Orders {
+            binary: self.common.binary()?,
+            baseline: self.baseline.map(Binary::new),
+            promtool: self.promtool,
+            cases: some_or_all(self.cases, grey::Case::value_variants()),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = grey::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds())
+    }
 }
 
 impl Operate {

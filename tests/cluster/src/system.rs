@@ -104,6 +104,7 @@ pub struct System {
     ctl: Ctl,
     dir: PathBuf,
     addresses: AddressPlan,
+    variables: Vec<(&'static str, String)>,
     cores: Vec<Option<Running>>,
     edges: Vec<Option<Running>>,
 }
@@ -173,6 +174,17 @@ impl AddressPlan {
 impl System {
     /// Starts a new cluster in `dir`, and registers an app.
     pub async fn start(binary: &Binary, dir: &Path, seed: u64, shape: Shape) -> Result<Self> {
+        Self::with_variables(binary, dir, seed, shape, Vec::new()).await
+    }
+
+    /// Like [`Self::start`], with environment variables for all processes.
+    pub(crate) async fn with_variables(
+        binary: &Binary,
+        dir: &Path,
+        seed: u64,
+        shape: Shape,
+        variables: Vec<(&'static str, String)>,
+    ) -> Result<Self> {
         fs::create_dir_all(dir).context("creating the directory")?;
         let addresses = AddressPlan::new();
         let library = disk::build(dir)?;
@@ -185,6 +197,7 @@ impl System {
             ctl: Ctl::new(binary, &dir.join(CLUSTER)),
             dir: dir.to_owned(),
             addresses,
+            variables,
             cores: (0..CORES).map(|_| None).collect(),
             edges: (0..shape.edges).map(|_| None).collect(),
         };
@@ -201,7 +214,7 @@ impl System {
             system.await_edge(id)?;
         }
         let edges: Vec<SocketAddr> = (1..=shape.edges).map(|id| addresses.edge(id)).collect();
-        system.adopt(CLUSTER, edges)?;
+        system.adopt(CLUSTER, edges, &[])?;
         Ok(system)
     }
 
@@ -283,7 +296,7 @@ impl System {
 
     /// Writes a `cluster.json` with these edges into the subdirectory `name`, and registers the app if it is new. Only the main
     /// file lists the Server API.
-    fn adopt(&self, name: &str, edges: Vec<SocketAddr>) -> Result<PathBuf> {
+    fn adopt(&self, name: &str, edges: Vec<SocketAddr>, flags: &[&str]) -> Result<PathBuf> {
         let apis = (1..=CORES).filter(|_| name == CLUSTER);
         let nodes = Addresses {
             cores: (1..=CORES).map(|id| self.addresses.core(id)).collect(),
@@ -291,8 +304,36 @@ impl System {
             edges,
         };
         let ctl = Ctl::new(self.binary(), &self.dir.join(name));
-        ctl.adopt(&self.dir.join("tls"), &nodes, &[])?;
+        ctl.adopt(&self.dir.join("tls"), &nodes, flags)?;
         Ok(ctl.cluster)
+    }
+
+    /// The name and the `observe` address of each core node, and then of each edge.
+    pub(crate) fn observed(&self) -> Vec<(String, SocketAddr)> {
+        let cores = (1..=CORES).map(|id| (format!("core-{id}"), self.addresses.observe_core(id)));
+        let edges = (1..=self.edges()).map(|id| (format!("edge-{id}"), self.addresses.observe_edge(id)));
+        cores.chain(edges).collect()
+    }
+
+    /// Adds the `observe` addresses to `cluster.json`, so that `throng ctl` reads the metrics too.
+    pub(crate) fn adopt_observed(&self) -> Result<()> {
+        let observed = self.observed().into_iter();
+        let flags = Vec::from_iter(observed.map(|(name, address)| format!("--observe={name}={address}")));
+        let edges = (1..=self.edges()).map(|id| self.addresses.edge(id)).collect();
+        self.adopt(CLUSTER, edges, &Vec::from_iter(flags.iter().map(String::as_str)))
+            .map(drop)
+    }
+
+    /// The process id of a running core node or edge.
+    pub(crate) fn pid(&self, party: Party) -> Result<u32> {
+        let process = match party {
+            Party::Core(id) => self.cores[id - 1].as_ref(),
+            Party::Edge(id) => self.edges[id - 1].as_ref(),
+            Party::Clients(_) => None,
+        };
+        process
+            .map(Running::pid)
+            .with_context(|| format!("{party:?} does not run"))
     }
 
     /// Writes a `cluster.json` with which a region's clients reach these edges through the proxy, and returns its directory.
@@ -305,6 +346,7 @@ impl System {
         self.adopt(
             &format!("cluster-of-{region}-at-{}", names.join("-")),
             client_fronts,
+            &[],
         )
     }
 
@@ -539,6 +581,12 @@ impl System {
     fn command(&self, kind: &str, config: &Path, id: usize) -> Result<Command> {
         let mut command = self.binary().node_command(kind, config, id);
         command.arg("--supervised");
+        // A node must reach no object store but the test's own.
+        let inherited = std::env::vars_os().map(|(name, _)| name);
+        for name in inherited.filter(|name| name.as_encoded_bytes().starts_with(b"AWS_")) {
+            command.env_remove(name);
+        }
+        command.envs(self.variables.iter().cloned());
         if id == 2 {
             // With one thread a node uses another kind of tokio runtime, and faults should exercise both kinds.
             command.env("TOKIO_WORKER_THREADS", "1");

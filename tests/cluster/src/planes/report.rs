@@ -113,6 +113,7 @@ mod tests {
         let send = |channel, acked| Timing {
             user: 0,
             channel,
+            due: sent,
             sent,
             acked,
         };
