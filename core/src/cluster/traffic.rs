@@ -31,10 +31,7 @@ impl Connections {
     /// The byte totals of all connections, with the round-trip time of the newest open one.
     fn path(&self) -> PathStats {
         let open = self.open.iter().map(ClusterConnection::path);
-        open.fold(self.before, |sum, path| PathStats {
-            round_trip: path.round_trip,
-            ..sum_bytes(sum, path)
-        })
+        open.fold(self.before, |sum, path| path.plus(sum))
     }
 }
 
@@ -54,7 +51,7 @@ impl Drop for TrafficGuard<'_> {
         let same = |open: &ClusterConnection| open.is_same(self.connection);
         if let Some(place) = connections.open.iter().position(same) {
             let ended = connections.open.remove(place).path();
-            connections.before = sum_bytes(connections.before, ended);
+            connections.before = connections.before.plus(ended);
             connections.closed = Some(Instant::now());
         }
     }
@@ -102,18 +99,9 @@ impl PeerTraffic {
             let is_there = cluster.peers.is_alive(node, cluster.peer_timeout);
             *path = PathStats {
                 round_trip: ours.round_trip.filter(|_| is_there).or(path.round_trip),
-                ..sum_bytes(*path, ours)
+                ..path.plus(ours)
             };
         }
         paths
-    }
-}
-
-/// Adds the byte counts, and leaves the round-trip time unset.
-fn sum_bytes(one: PathStats, other: PathStats) -> PathStats {
-    PathStats {
-        round_trip: None,
-        bytes_sent: one.bytes_sent + other.bytes_sent,
-        bytes_received: one.bytes_received + other.bytes_received,
     }
 }

@@ -95,6 +95,7 @@ mod tests {
                 round_trip: Some(Duration::from_millis(180)),
                 bytes_sent: 700,
                 bytes_received: 900,
+                ..PathStats::default()
             },
         };
         metrics.observe_core_nodes(&[link]);

@@ -13,6 +13,7 @@ mod error;
 mod hello;
 mod identity;
 mod lane;
+mod relay;
 mod window;
 
 pub use connection::{ClusterConnection, PathStats};
@@ -20,6 +21,8 @@ pub use endpoint::{ClusterEndpoint, ClusterHandshake, ClusterTls};
 pub use error::{AcceptError, ClusterConnectError};
 pub use identity::{check_cluster_name, node_name};
 pub use lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriteError, LaneWriter};
+#[doc(hidden)]
+pub use relay::{RELAY_LANE, RELAY_SINCE};
 
 pub(crate) use identity::dns_names;
 pub(crate) use lane::Chunks;

@@ -67,15 +67,19 @@ struct Connections {
     latest: Option<ClusterConnection>,
     /// The addresses at which the node has answered since `latest` was opened. Requests to any of them use that connection.
     addrs: Vec<SocketAddr>,
-    /// The totals of earlier connections: (bytes sent, bytes received).
-    before: (u64, u64),
+    /// The totals of earlier connections.
+    before: PathStats,
 }
 
 impl Connections {
-    /// The open connection that serves `addr`, if any.
+    fn open(&self) -> Option<&ClusterConnection> {
+        self.latest.as_ref().filter(|latest| !latest.is_closed())
+    }
+
+    /// The open connection that serves `addr`, if any. A relayed one serves all addresses.
     fn connected(&self, addr: SocketAddr) -> Option<ClusterConnection> {
-        let latest = self.latest.as_ref().filter(|_| self.addrs.contains(&addr));
-        latest.filter(|latest| !latest.is_closed()).cloned()
+        let serves = |open: &&ClusterConnection| self.addrs.contains(&addr) || open.via().is_some();
+        self.open().filter(serves).cloned()
     }
 
     /// Bytes received over all connections.
@@ -83,29 +87,26 @@ impl Connections {
         self.path().unwrap_or_default().bytes_received
     }
 
-    /// The latest connection, if it is open and the received byte count has grown beyond `received`.
+    /// The latest connection, if it is open and direct, and the received byte count has grown beyond `received`.
     fn active_since(&self, received: u64) -> Option<ClusterConnection> {
-        let latest = self.latest.as_ref().filter(|latest| !latest.is_closed());
-        latest.filter(|_| self.received() > received).cloned()
+        let direct = self.open().filter(|open| open.via().is_none());
+        direct.filter(|_| self.received() > received).cloned()
     }
 
     fn take(&mut self, addr: SocketAddr, connection: ClusterConnection) {
         self.addrs = vec![addr];
+        let (peer, is_direct) = (connection.peer(), connection.via().is_none());
         if let Some(former) = self.latest.replace(connection) {
+            if is_direct && former.via().is_some() {
+                tracing::info!("the direct path to {peer} works again");
+            }
             former.close(CLOSE_REPLACED, "replaced by another connection");
-            let path = former.path();
-            self.before.0 += path.bytes_sent;
-            self.before.1 += path.bytes_received;
+            self.before = self.before.plus(former.path());
         }
     }
 
     fn path(&self) -> Option<PathStats> {
-        let path = self.latest.as_ref()?.path();
-        Some(PathStats {
-            bytes_sent: path.bytes_sent + self.before.0,
-            bytes_received: path.bytes_received + self.before.1,
-            ..path
-        })
+        Some(self.latest.as_ref()?.path().plus(self.before))
     }
 }
 
@@ -159,6 +160,26 @@ impl ClusterPool {
         };
         let reached = results.wait_for(|results| matches!(results, Some(Ok(_)))).await;
         reached.map(drop).map_err(|_| PoolError::ShuttingDown)
+    }
+
+    /// The endpoint, for connections outside the pool.
+    #[doc(hidden)]
+    pub fn endpoint(&self) -> &ClusterEndpoint {
+        &self.endpoint
+    }
+
+    /// The open connection to a node, without connecting.
+    #[doc(hidden)]
+    pub fn current(&self, peer: PeerId) -> Option<ClusterConnection> {
+        let entry = self.peers.lock().get(&peer).cloned()?;
+        entry.connections.lock().open().cloned()
+    }
+
+    /// Uses `connection` for its node at `addr` from now on. Closes the previous connection, which fails its lanes and calls.
+    #[doc(hidden)]
+    pub fn replace(&self, addr: SocketAddr, connection: ClusterConnection) {
+        let entry = self.peers.lock().entry(connection.peer()).or_default().clone();
+        entry.connections.lock().take(addr, connection);
     }
 
     /// Path statistics without connecting: the round-trip time of the latest connection, even if closed,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_protocol::cluster::{Claim, PeerId};
+use throng_protocol::ids::NodeId;
 
 use crate::cluster::hello::Negotiated;
 use crate::cluster::lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriter};
@@ -14,11 +15,14 @@ use crate::link::{Link, LinkClosed, LinkStats, ReadError, WriteError};
 /// when all clones and lanes are dropped.
 #[derive(Debug, Clone)]
 pub struct ClusterConnection {
-    link: Arc<dyn Link>,
+    pub(super) link: Arc<dyn Link>,
     peer: PeerId,
     version: u16,
     build: Option<Arc<str>>,
     claim: Claim,
+    via: Option<NodeId>,
+    /// The round-trip time from the relay to the peer, which `link` does not measure.
+    onward: Duration,
 }
 
 /// Statistics of the network path to another node.
@@ -30,6 +34,22 @@ pub struct PathStats {
     pub bytes_sent: u64,
     /// Bytes of UDP payload received from it.
     pub bytes_received: u64,
+    pub packets_sent: u64,
+    /// Sent packets that were declared lost.
+    pub packets_lost: u64,
+}
+
+impl PathStats {
+    /// Adds the counts of another connection, and keeps this one's round-trip time.
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            round_trip: self.round_trip,
+            bytes_sent: self.bytes_sent + other.bytes_sent,
+            bytes_received: self.bytes_received + other.bytes_received,
+            packets_sent: self.packets_sent + other.packets_sent,
+            packets_lost: self.packets_lost + other.packets_lost,
+        }
+    }
 }
 
 impl From<LinkStats> for PathStats {
@@ -38,6 +58,8 @@ impl From<LinkStats> for PathStats {
             round_trip: Some(stats.rtt).filter(|rtt| !rtt.is_zero()),
             bytes_sent: stats.bytes_sent,
             bytes_received: stats.bytes_received,
+            packets_sent: stats.packets_sent,
+            packets_lost: stats.packets_lost,
         }
     }
 }
@@ -55,10 +77,23 @@ impl ClusterConnection {
             version,
             build,
             claim,
+            via: None,
+            onward: Duration::ZERO,
         }
     }
 
-    /// The peer's identity, from its certificate.
+    pub(super) fn relayed(self, via: NodeId, onward: Duration) -> Self {
+        let via = Some(via);
+        Self { via, onward, ..self }
+    }
+
+    /// The core node that relays this connection; `None` if it is direct.
+    #[doc(hidden)]
+    pub fn via(&self) -> Option<NodeId> {
+        self.via
+    }
+
+    /// The peer's identity, from the certificate that it has shown to this side or to the relay.
     pub fn peer(&self) -> PeerId {
         self.peer
     }
@@ -128,7 +163,9 @@ impl ClusterConnection {
     }
 
     pub fn stats(&self) -> LinkStats {
-        self.link.stats()
+        let mut stats = self.link.stats();
+        stats.rtt += self.onward;
+        stats
     }
 
     /// Path statistics, which remain available after the connection has ended.

@@ -259,6 +259,16 @@ impl ClusterEndpoint {
         addr: SocketAddr,
         expected: PeerId,
     ) -> Result<ClusterConnection, ClusterConnectError> {
+        let link = self.authenticate(addr, expected).await?;
+        self.greet(link, addr, expected, true).await
+    }
+
+    /// The TLS handshake with a node.
+    pub(super) async fn authenticate(
+        &self,
+        addr: SocketAddr,
+        expected: PeerId,
+    ) -> Result<Arc<dyn Link>, ClusterConnectError> {
         let name = node_name(expected, &self.hello.cluster);
         let established = self.carrier.connect(addr, &name).await;
         let Established { link, names, .. } = established.map_err(|failure| match failure {
@@ -276,7 +286,19 @@ impl ClusterEndpoint {
         }
         // Delay the hello: if it overtook the last handshake packet, the peer would drop it, which would cost a round trip.
         sleep((link.stats().rtt / FIRST_BYTES_AFTER).min(FIRST_BYTES_WAIT_MAX)).await;
-        match self.hello.initiate(&link, expected).await {
+        Ok(link)
+    }
+
+    /// The hello exchange with a node. If `is_optimistic`, it may return before the node's reply.
+    pub(super) async fn greet(
+        &self,
+        link: Arc<dyn Link>,
+        addr: SocketAddr,
+        expected: PeerId,
+        is_optimistic: bool,
+    ) -> Result<ClusterConnection, ClusterConnectError> {
+        let name = node_name(expected, &self.hello.cluster);
+        match self.hello.initiate(&link, expected, is_optimistic).await {
             Ok(negotiated) => Ok(ClusterConnection::new(link, expected, negotiated)),
             Err(AcceptError::Closed(closed)) => Err(connect_error(addr, &name, closed)),
             Err(error) => {
@@ -345,7 +367,10 @@ impl ClusterHandshake {
             Ok((peer, self.hello.respond(&link, peer).await?))
         };
         match answered.await {
-            Ok((peer, negotiated)) => Ok(ClusterConnection::new(link, peer, negotiated)),
+            Ok((PeerId::Core(via), (edge @ PeerId::Edge(_), negotiated))) => {
+                Ok(ClusterConnection::new(link, edge, negotiated).relayed(via, Duration::ZERO))
+            }
+            Ok((_, (peer, negotiated))) => Ok(ClusterConnection::new(link, peer, negotiated)),
             Err(error) => {
                 close_for(&*link, &error);
                 Err(error)

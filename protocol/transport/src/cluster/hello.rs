@@ -17,10 +17,12 @@ use parking_lot::{Mutex, RwLock};
 use throng_protocol::cluster::{
     self, BUILD_SINCE, Claim, ClusterHello, FIRST_VERSION, IDENTITY_SINCE, NEWEST_VERSION, PeerId,
 };
+use throng_protocol::ids::EdgeId;
 
 use crate::cluster::claims::Claims;
 use crate::cluster::error::{AcceptError, CLOSE_VERSION, close_for};
 use crate::cluster::lane::{CONTROL_LANE, LaneReader, LaneWriter};
+use crate::cluster::relay::{RELAY_LANE, read_number};
 use crate::link::{Link, LinkClosed};
 
 /// A peer's build string is truncated to this many characters.
@@ -70,13 +72,14 @@ impl Hello {
         self: &Arc<Self>,
         link: &Arc<dyn Link>,
         peer: PeerId,
+        is_optimistic: bool,
     ) -> Result<Negotiated, AcceptError> {
         let (send, recv) = link.open_bi().await?;
         let writer = LaneWriter::start(send, CONTROL_LANE).await;
         let mut writer = writer.map_err(|error| hello_failed(&**link, &error))?;
         let mut reader = LaneReader::new(recv);
         let own = self.claims.own();
-        if let Some(negotiated) = self.negotiated(peer, own) {
+        if let Some(negotiated) = self.negotiated(peer, own).filter(|_| is_optimistic) {
             // Requests follow at once. If the peer could choose an older version, it would decode them in that one.
             let offer = self.frame(vec![NEWEST_VERSION]);
             let frames = [vec![offer], details(NEWEST_VERSION, own)].concat();
@@ -148,19 +151,26 @@ impl Hello {
         }
     }
 
-    /// The acceptor's side of the exchange.
+    /// The acceptor's side of the exchange. Also returns the other side: `peer`, or the edge for which that core node vouches as a relay.
     pub(super) async fn respond(
         &self,
         shared: &Arc<dyn Link>,
-        peer: PeerId,
-    ) -> Result<Negotiated, AcceptError> {
+        mut peer: PeerId,
+    ) -> Result<(PeerId, Negotiated), AcceptError> {
         let link = &**shared;
-        let (send, recv) = link.accept_bi().await?;
-        let mut reader = LaneReader::new(recv);
-        let kind = reader.kind().await.map_err(|error| hello_failed(link, &error))?;
-        if kind != CONTROL_LANE {
-            return Err(AcceptError::Hello(format!("the first lane is of kind {kind}")));
-        }
+        let failed = |error: &dyn fmt::Display| hello_failed(link, error);
+        let (send, mut reader) = loop {
+            let (send, recv) = link.accept_bi().await?;
+            let mut reader = LaneReader::new(recv);
+            match (reader.kind().await.map_err(|error| failed(&error))?, peer) {
+                (CONTROL_LANE, _) => break (send, reader),
+                (RELAY_LANE, PeerId::Core(_)) => {
+                    let edge = read_number(&mut reader).await.map_err(|error| failed(&error))?;
+                    peer = PeerId::Edge(EdgeId(edge));
+                }
+                (kind, _) => return Err(AcceptError::Hello(format!("the first lane is of kind {kind}"))),
+            }
+        };
         // On an error, close the link before `send` is dropped. Otherwise the end of the lane could arrive before the close reason.
         let version = self.read(link, &mut reader, peer).await;
         let version = version.inspect_err(|error| close_for(link, error))?;
@@ -171,7 +181,7 @@ impl Hello {
         let negotiated = read_details(link, &mut reader, version).await?;
         writer.finish();
         self.admit(shared, peer, own, &negotiated)?;
-        Ok(negotiated)
+        Ok((peer, negotiated))
     }
 
     /// Compares the peer's claim with `own`, the one that this side has sent.

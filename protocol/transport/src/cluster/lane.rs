@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use crate::link::{LinkClosed, ReadError, RecvHalf, SendHalf, WriteError};
 use crate::settings::CLUSTER_FRAME_BYTES_MAX;
 
-/// The lane kind of the hello exchange; higher layers define all other kinds.
+/// The lane kind of the hello exchange; higher layers define all other kinds but [`RELAY_LANE`](super::RELAY_LANE).
 pub const CONTROL_LANE: u8 = 0;
 
 /// Size of the length prefix.
@@ -17,7 +17,7 @@ const LENGTH_BYTES: usize = 4;
 /// Payloads up to this size are copied into the buffer of their length prefix, which is cheaper than a separate chunk.
 const COPY_BYTES_MAX: usize = 2 * 1024;
 /// The maximum number of bytes per read from the carrier.
-const READ_BYTES_MAX: usize = 256 * 1024;
+pub(super) const READ_BYTES_MAX: usize = 256 * 1024;
 
 /// Why a frame could not be written to a lane.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
