@@ -1,6 +1,7 @@
 //! Connections to the other core nodes: their addresses, their liveness, and RPCs over the connection pool.
 
 mod query;
+mod relay;
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use throng_protocol::cluster::{self, Answer, ClusterDecodeError, PeerId, REQUEST
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo};
 use throng_transport::{ClusterPool, PathStats, PoolError, RpcClient, RpcError, work};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::limits::ROUND_TRIP_MAX;
@@ -57,6 +58,8 @@ pub(crate) struct Peers {
     last_heartbeat: Mutex<HashMap<NodeId, Instant>>,
     /// Peers that accept no leadership because they are stopping or gone; watched while this node drains.
     leaving: watch::Sender<BTreeSet<NodeId>>,
+    /// One permit per connection that this node relays.
+    relays: Semaphore,
 }
 
 /// How recent a node's heartbeat must be for it to count as alive at another address: several intervals. The connections of a
@@ -138,6 +141,7 @@ impl Peers {
             members: RwLock::default(),
             last_heartbeat: Mutex::default(),
             leaving: watch::Sender::default(),
+            relays: Semaphore::new(relay::RELAYS_MAX),
         }
     }
 

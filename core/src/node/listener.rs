@@ -11,7 +11,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::NodeId;
 use throng_raft_store::wire::RaftAnswer;
-use throng_transport::cluster::{LaneReader, LaneWriter};
+use throng_transport::cluster::{LaneReader, LaneWriter, RELAY_LANE};
 use throng_transport::overload::Queue;
 use throng_transport::{
     AcceptError, ClusterConnection, ClusterEndpoint, Feedback, LinkClosed, serve_rpc, work,
@@ -100,6 +100,13 @@ impl Listener {
     /// Accepts the lanes of a connection until it closes, and spawns a task for each.
     async fn connection(self, connection: ClusterConnection) {
         let (peer, address) = (connection.peer(), connection.remote_address());
+        let cluster = &self.ctx.cluster;
+        if connection
+            .via()
+            .is_some_and(|via| !cluster.peers.members().contains(&via))
+        {
+            return connection.close(Code::Forbidden.number().into(), "only a member may relay");
+        }
         tracing::debug!(?peer, %address, "connected");
         if let PeerId::Core(node) = peer {
             self.ctx.cluster.peers.connected(node, address);
@@ -109,6 +116,14 @@ impl Listener {
         let _connected = self.ctx.cluster.levels.connected(&connection);
         let version = connection.version();
         while let Ok((kind, writer, reader)) = connection.accept_lane().await {
+            if kind == RELAY_LANE {
+                // Not spawned: all further lanes belong to the target.
+                let relay = cluster
+                    .peers
+                    .relay(&connection, (writer, reader), cluster.peer_timeout);
+                relay.await;
+                break;
+            }
             let listener = self.clone();
             self.spawn(async move { listener.lane(peer, version, kind, writer, reader).await });
         }

@@ -86,6 +86,7 @@ impl Fixture {
             members: Default::default(),
             last_heartbeat: Default::default(),
             leaving: Default::default(),
+            relays: tokio::sync::Semaphore::new(0),
         };
         Self {
             dir,
