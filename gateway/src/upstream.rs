@@ -17,6 +17,7 @@ mod outages;
 mod probes;
 mod queues;
 mod readiness;
+mod relay;
 mod unresponsive;
 
 #[cfg(test)]

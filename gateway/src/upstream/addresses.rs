@@ -68,6 +68,14 @@ impl Addresses {
         }
     }
 
+    /// A node's distinct addresses, the configured one first.
+    pub fn all_of(&self, node: NodeId, map: Option<&ClusterMap>) -> Vec<NodeAddress> {
+        let (configured, mapped) = self.both(node, map);
+        let mut all: Vec<NodeAddress> = configured.into_iter().chain(mapped).collect();
+        all.dedup_by(|one, other| one.0 == other.0);
+        all
+    }
+
     fn both(&self, node: NodeId, map: Option<&ClusterMap>) -> (Option<NodeAddress>, Option<NodeAddress>) {
         let configured = self.configured.read();
         let configured = configured.iter().find(|core| core.id == node);

@@ -10,7 +10,7 @@ impl Upstream {
     pub fn link_stats(&self) -> Vec<LinkStats> {
         let stats = |node| LinkStats {
             node,
-            reached: self.is_reached(node),
+            reached: self.is_reached(node) && self.via(node).is_none(),
             path: self.pool.path(PeerId::Core(node)).unwrap_or_default(),
         };
         self.all_nodes().into_iter().map(stats).collect()

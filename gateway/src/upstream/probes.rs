@@ -3,10 +3,12 @@
 //! The edge queries the node for the shards that it leads, four times a second and independently of other
 //! requests, until it responds. The first probe to cross a restored link is acknowledged, which makes QUIC
 //! retransmit the lost data of all lanes. The response also updates the leader cache, which saves client
-//! requests the search.
+//! requests the search. If the node stays silent, the edge also looks for a relay (`relay.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 
+use futures_util::future::join;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use throng_protocol::cluster::{Answer, PeerId};
@@ -38,8 +40,12 @@ impl Upstream {
         }
     }
 
-    /// Probes the nodes with late replies, until dropped.
+    /// Probes the nodes with late replies, and the direct paths to relayed nodes, until dropped.
     pub async fn run_probes(&self) {
+        join(self.probe_late_nodes(), self.restore_direct_paths()).await;
+    }
+
+    async fn probe_late_nodes(&self) {
         let (mut asking, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
         // All replies of a busy node may be late, and it must not be probed without a pause.
         let mut earliest = BTreeMap::new();
@@ -60,10 +66,11 @@ impl Upstream {
         }
     }
 
-    /// Probes a node until it answers or has left the cluster.
+    /// Probes a node until it answers, is reached through a relay, or has left the cluster.
     async fn probe_until_answered(&self, node: NodeId, earliest: Option<Instant>) -> NodeId {
         let mut asked = FuturesUnordered::new();
         let (mut next, mut count) = (earliest.unwrap_or_else(Instant::now), 0u32);
+        let mut relay = pin!(self.find_relay(node));
         loop {
             tokio::select! {
                 biased;
@@ -74,6 +81,7 @@ impl Upstream {
                         return node;
                     }
                 }
+                () = &mut relay => return node,
                 () = sleep_until(next), if asked.len() < PROBES_MAX => {
                     if !self.all_nodes().contains(&node) {
                         return node;
