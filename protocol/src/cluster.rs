@@ -69,6 +69,8 @@ mod settings;
 mod shards;
 mod signal;
 #[doc(hidden)]
+pub mod slow_log;
+#[doc(hidden)]
 pub mod spec;
 mod tally;
 #[doc(hidden)]

@@ -28,6 +28,7 @@ mod requests;
 mod sample;
 mod search;
 mod shards;
+mod slow_log;
 mod specs;
 mod threads;
 mod values;

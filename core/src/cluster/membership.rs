@@ -58,7 +58,11 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
         NodesRequest::Look => NodesReply::Node(groups(cluster)),
         NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_state(cluster).await?.map.version),
         NodesRequest::Directory => NodesReply::Directory(local::directory(cluster)),
-        NodesRequest::Drain => drain(cluster).await,
+        NodesRequest::Drain => match health::abdicate_if_spare(cluster).await {
+            Ok(()) => drain(cluster).await,
+            Err(problem) => NodesReply::Hindered(problem.into()),
+        },
+        NodesRequest::DrainUnchecked => drain(cluster).await,
         NodesRequest::Survey => {
             let state = confirmed_state(cluster).await?;
             NodesReply::Cluster(survey(cluster, &state).await.report())
@@ -299,11 +303,9 @@ async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     }
 }
 
-/// Gives up leadership until this node restarts, if the cluster can spare it. Returns the shards that no other node took over.
+/// Gives up leadership until this node restarts. Returns the shards that no other node took over.
 async fn drain(cluster: &Cluster) -> NodesReply {
-    if let Err(problem) = health::abdicate_if_spare(cluster).await {
-        return NodesReply::Hindered(problem.into());
-    }
+    cluster.abdicate();
     let offers = evacuate_all(cluster).await;
     tracing::info!(
         offers,

@@ -32,6 +32,8 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
         NodeRequest::GrantLifetime => Ok(Reply::GrantLifetime {
             seconds: ctx.cluster.settings().borrow().grant_lifetime_seconds,
         }),
+        NodeRequest::SlowLog => Ok(Reply::SlowLog(Box::default())),
+        NodeRequest::ChannelNames { .. } => Ok(Reply::ChannelNames(Vec::new())),
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),
         NodeRequest::Upgrade(request) => upgrade::execute(ctx, request).await,

@@ -58,6 +58,9 @@ pub enum NodesRequest {
         /// The replica's node.
         node: NodeId,
     },
+    /// `Drain` for a node that cannot reach all its peers. The caller checks that no shard needs it, before and after. Admin only.
+    #[doc(hidden)]
+    DrainUnchecked,
 }
 
 /// A change to the set of core nodes.
@@ -140,6 +143,12 @@ pub struct NodeOverview {
     pub oldest_erasure_seconds: u64,
     /// The replicas that are catching up.
     pub lagging: BTreeSet<ShardId>,
+    /// The latency of the store's recent commits.
+    #[serde(with = "Since::<5>")]
+    pub disk_latency_ms: u64,
+    /// The members from which no heartbeat arrives.
+    #[serde(with = "Since::<5>")]
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 /// Whether a cluster can rely on a core node.

@@ -393,4 +393,10 @@ pub enum Reply {
     /// Reply to `Import`.
     #[doc(hidden)]
     Import(super::import::ImportReply),
+    /// Reply to `SlowLog`.
+    #[doc(hidden)]
+    SlowLog(Box<super::slow_log::Snapshot>),
+    /// Reply to `ChannelNames`.
+    #[doc(hidden)]
+    ChannelNames(#[serde(with = "As::<Vec<encoding::ChannelInfo>>")] Vec<ChannelInfo>),
 }

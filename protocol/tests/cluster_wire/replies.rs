@@ -97,6 +97,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Files(Box::new(files::FilesReply::Upload(None)))],
         vec![Reply::Search(Box::new(search::SearchReply::Status(Vec::new())))],
         vec![Reply::Import(import::ImportReply::Imported(POSITION))],
+        super::slow_log::replies(),
         vec![Reply::Reactions(super::reactions::changed())],
         vec![Reply::Indexed(Box::new(threads::IndexedPage {
             page: page(),

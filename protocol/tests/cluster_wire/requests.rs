@@ -628,6 +628,10 @@ fn node() -> Vec<NodeRequest> {
         },
         NodeRequest::RecordBackup,
         NodeRequest::GrantLifetime,
+        NodeRequest::SlowLog,
+        NodeRequest::ChannelNames {
+            channels: vec![(SHARD, CHANNEL)],
+        },
         NodeRequest::Recovery(Box::new(recovery::RecoveryRequest::Status)),
         NodeRequest::DeliverBatch {
             shard: SHARD,
@@ -657,6 +661,7 @@ fn nodes() -> Vec<NodesRequest> {
         NodesRequest::Look,
         NodesRequest::MapVersion,
         NodesRequest::Drain,
+        NodesRequest::DrainUnchecked,
         NodesRequest::Survey,
         NodesRequest::Change {
             change: NodesChange::Remove(NodeId(2)),

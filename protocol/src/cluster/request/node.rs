@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::cluster::{NodesRequest, UpgradeRequest};
-use crate::model::ids::{NodeId, ShardId};
+use crate::model::ids::{ChannelNumber, NodeId, ShardId};
 
 /// A query or command for a node itself, or an internal request between core nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +72,15 @@ pub enum NodeRequest {
     /// Recovers shards that have lost their quorum.
     #[doc(hidden)]
     Recovery(Box<crate::cluster::recovery::RecoveryRequest>),
+    /// This node's log of slow messages. Admin only.
+    #[doc(hidden)]
+    SlowLog,
+    /// The names of those channels that this node's replicas have, without a quorum. Admin only.
+    #[doc(hidden)]
+    ChannelNames {
+        /// At most [`CHANNEL_NAMES_MAX`](crate::cluster::slow_log::CHANNEL_NAMES_MAX); further ones are ignored.
+        channels: Vec<(ShardId, ChannelNumber)>,
+    },
 }
 
 impl From<NodeRequest> for Request {

@@ -38,6 +38,16 @@ impl Admin {
 
     /// Makes a node give up all leadership until its next start, unless a shard needs it. Returns the shards that it could not hand over.
     pub async fn drain(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
+        self.drain_by(node, NodesRequest::Drain).await
+    }
+
+    /// [`Self::drain`] without the node's own safety check, which fails if it cannot reach its peers.
+    #[doc(hidden)]
+    pub async fn drain_unchecked(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
+        self.drain_by(node, NodesRequest::DrainUnchecked).await
+    }
+
+    async fn drain_by(&self, node: NodeId, request: NodesRequest) -> Result<Vec<ShardId>, Failure> {
         let place = format!("core-{node}");
         let silent = || {
             Failure::new(
@@ -47,7 +57,7 @@ impl Admin {
             )
         };
         let (_, addr) = self.nodes.iter().find(|(id, _)| *id == node).ok_or_else(silent)?;
-        let request = Request::Node(NodeRequest::Nodes(NodesRequest::Drain));
+        let request = Request::Node(NodeRequest::Nodes(request));
         match self.ask_node(node, addr, &request, REQUEST_TIMEOUT).await {
             Ok(Ok(Reply::Nodes(NodesReply::Drained(kept)))) => Ok(kept),
             Ok(Ok(Reply::Nodes(NodesReply::Hindered(Hindrance { what, next })))) => {
