@@ -4,6 +4,8 @@
 //! is on the lane's own clock. The server compares it with the fastest recent transit, as LEDBAT does, so it knows how long a request
 //! has queued without synchronised clocks.
 
+pub mod stages;
+
 use std::cell::Cell;
 use std::time::Duration;
 
