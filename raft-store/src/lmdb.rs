@@ -154,7 +154,7 @@ impl HeedStore {
             replay_wal(dir, &env, &tables)?;
         }
         let metrics = Arc::new(StoreMetrics::default());
-        let disk = Arc::new(Disk::new(env, tables, folder).map_err(io_error)?);
+        let disk = Arc::new(Disk::new(env, tables, folder, Arc::clone(&metrics)).map_err(io_error)?);
         let disk_writer = DiskWriter::spawn(Arc::clone(&disk)).map_err(io_error)?;
         let writer = Writer::spawn(disk_writer, Arc::clone(&metrics)).map_err(io_error)?;
         disk.on_failure(writer.failer());

@@ -131,6 +131,8 @@ struct Shared {
 /// The log of one shard's replica, for openraft.
 pub struct LogStore {
     shared: Arc<Shared>,
+    /// The replica's Raft id, if the caller has named it.
+    own_id: Option<u64>,
 }
 
 /// A cloneable read handle on a shard's log.
@@ -190,12 +192,27 @@ impl LogStore {
                 lineages,
                 inner: Arc::new(Mutex::new(inner)),
             }),
+            own_id: None,
         })
     }
 
     /// The replica's member id, if one is stored.
     pub(crate) fn member(&self) -> Option<Member> {
         self.shared.inner.lock().member
+    }
+
+    /// Names the member that this log belongs to, which saves it an fsync when it wins an election.
+    #[doc(hidden)]
+    pub fn owned_by(mut self, member: Member) -> Self {
+        self.own_id = Some(member.id());
+        self
+    }
+
+    /// Whether a vote only marks this replica's durable candidacy as won. A restart undoes that mark anyway.
+    fn is_own_victory(&self, vote: &Vote) -> bool {
+        let stored = self.shared.inner.lock().vote;
+        self.own_id == Some(vote.leader_id.voted_for)
+            && stored.is_some_and(|stored| stored.leader_id == vote.leader_id)
     }
 
     /// Whether the replica has stored neither a vote nor an entry.
@@ -459,7 +476,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.health.check_io()?;
         if !planted!("vote_not_saved") {
             self.shared.lineages.before_write();
-            submit_and_wait(&*self.shared.store, self.meta_batch(Meta::Vote, vote)).await?;
+            let batch = self.meta_batch(Meta::Vote, vote);
+            match self.is_own_victory(vote) {
+                // It shares the commit of the term's first entry.
+                true => self.submit(batch.lingering()),
+                false => submit_and_wait(&*self.shared.store, batch).await?,
+            }
         }
         self.shared.inner.lock().vote = Some(*vote);
         Ok(())

@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::Plane;
+use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::limits::Bounds;
 use tokio::sync::{Semaphore, watch};
 
@@ -28,9 +28,10 @@ use crate::replica::reader::StateReader;
 use crate::replica::state_machine::{Observer, StateMachine};
 use crate::state::ShardState;
 use crate::store::folder::{self, OpenError};
+use crate::store::keys::{self, Meta};
 use crate::store::metrics::StoreMetrics;
 use crate::store::spool::Spool;
-use crate::store::{Batch, FailureKind, Store, StoreFailure, settle, submit_and_wait};
+use crate::store::{Batch, FailureKind, Store, StoreFailure, Table, settle, submit_and_wait};
 
 /// The maximum number of concurrent backups. Each reads the whole store, and prevents LMDB from reusing freed pages.
 const COPIES_MAX: usize = 1;
@@ -242,6 +243,14 @@ impl NodeStore {
     /// Subscribes to the store's failure.
     pub fn watch_failure(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.store.failure()
+    }
+
+    /// Queues a write that changes no data, so that the [metrics](Self::metrics) of an idle store show whether its disk works.
+    #[doc(hidden)]
+    pub fn probe(&self) {
+        let mut batch = Batch::new();
+        batch.delete(Table::Meta, keys::meta(META_SHARD, Meta::Probe));
+        self.store.submit(batch, Box::new(|_| {}));
     }
 
     pub fn metrics(&self) -> &StoreMetrics {

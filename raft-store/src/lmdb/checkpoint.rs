@@ -25,6 +25,7 @@ use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
 use crate::store::folder::StoreDir;
 use crate::store::group_commit::Medium;
+use crate::store::metrics::StoreMetrics;
 use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
 use crate::wal::{self, Wal};
@@ -64,6 +65,7 @@ pub(super) struct Disk {
     /// Runs callbacks on the writer thread. On the checkpointer, a callback that drops the last handle of the store would join its own
     /// thread.
     notifier: OnceLock<Notifier>,
+    metrics: Arc<StoreMetrics>,
     // Declared last: the directory is unlocked only after the environment is closed.
     folder: StoreDir,
 }
@@ -96,7 +98,12 @@ struct Progress {
 }
 
 impl Disk {
-    pub fn new(env: Env<WithoutTls>, tables: Tables, folder: StoreDir) -> io::Result<Self> {
+    pub fn new(
+        env: Env<WithoutTls>,
+        tables: Tables,
+        folder: StoreDir,
+        metrics: Arc<StoreMetrics>,
+    ) -> io::Result<Self> {
         let disk = Self {
             env,
             tables,
@@ -107,6 +114,7 @@ impl Disk {
             changed: Condvar::new(),
             fail_writer: OnceLock::new(),
             notifier: OnceLock::new(),
+            metrics,
             folder,
         };
         disk.open_wal()?;
@@ -383,7 +391,10 @@ impl Disk {
             if let Some((table, written)) = written {
                 wal_position::put(&mut txn, &table, written)?;
             }
-            txn.commit()
+            self.metrics.checkpoints.start();
+            let committed = txn.commit();
+            self.metrics.checkpoints.finish();
+            committed
         });
         committed.map_err(|error| match full::cause(&error, self.env.path()) {
             Some(why) => full::failure(&why),

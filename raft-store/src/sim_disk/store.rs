@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::SimDisk;
-use crate::store::group_commit::WriteQueue;
+use crate::store::group_commit::{WriteQueue, commit_delay};
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, LateChanges, OnDurable, Reads, Store, StoreFailure, StoreFuture};
 
@@ -88,7 +88,11 @@ async fn write(disk: SimDisk, opening: u64, queue: Arc<WriteQueue>, _writing: Wr
                 Err(failure) => Err(failure),
             },
         };
-        queue.finish(group, result, begun.elapsed());
+        let took = begun.elapsed();
+        queue.finish(group, result, took);
+        if let Some(delay) = commit_delay(took) {
+            sleep(delay).await;
+        }
     }
 }
 

@@ -37,6 +37,18 @@ pub const QUEUE_BYTES_MAX: usize = 16 * TXN_BYTES_MAX;
 /// in such batches. It then needs no fsync of its own, as long as urgent writes are less than this far apart.
 pub const LINGER: Duration = Duration::from_millis(100);
 
+/// A commit that takes this long is followed by a [`commit_delay`].
+const DELAY_AFTER: Duration = Duration::from_millis(250);
+
+/// The longest commit delay: a round trip within a region, and the scheduling of a few tasks.
+const DELAY_MAX: Duration = Duration::from_millis(50);
+
+/// The pause after a slow commit, in which the writes that its callbacks cause can join the next group. Otherwise each step of an
+/// election would just miss a commit of other shards, and wait for two fsyncs.
+pub(crate) fn commit_delay(took: Duration) -> Option<Duration> {
+    (took >= DELAY_AFTER).then(|| DELAY_MAX.min(took / 16))
+}
+
 #[derive(Default)]
 struct Jobs {
     waiting: VecDeque<(Batch, OnDurable)>,
@@ -207,7 +219,7 @@ impl WriteQueue {
         let mut lingered = false;
         loop {
             match jobs.next(lingered) {
-                Next::Commit(group) => return Some(group),
+                Next::Commit(group) => return Some(self.start(group)),
                 Next::Linger => lingered = work.wait_for(&mut jobs, LINGER).timed_out(),
                 Next::Park => {
                     work.wait(&mut jobs);
@@ -228,7 +240,7 @@ impl WriteQueue {
             let next = self.jobs.lock().next(lingered);
             // `Notify` stores a wake-up that arrives between the check and the wait.
             match next {
-                Next::Commit(group) => return Some(group),
+                Next::Commit(group) => return Some(self.start(group)),
                 Next::Linger => lingered = tokio::time::timeout(LINGER, work.notified()).await.is_err(),
                 Next::Park => {
                     work.notified().await;
@@ -239,8 +251,14 @@ impl WriteQueue {
         }
     }
 
+    fn start(&self, group: CommitGroup) -> CommitGroup {
+        self.metrics.writes.start();
+        group
+    }
+
     /// Completes a group: updates the metrics, runs the callbacks and wakes blocked producers.
     pub fn finish(&self, group: CommitGroup, result: Result<(), StoreFailure>, took: Duration) {
+        self.metrics.writes.finish();
         match &result {
             // An empty group wrote nothing, and does not count as a commit.
             Ok(()) if group.bytes == 0 => {}

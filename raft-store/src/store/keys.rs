@@ -32,6 +32,8 @@ pub(crate) enum Meta {
     Lineages = 16,
     /// The same, written as a late change.
     LateLineages = 17,
+    /// Never stored. Deleting it makes the store write and fsync without changing its contents.
+    Probe = 18,
     /// Exists only in a backup gathered from several nodes. Its value is one byte, 1 if the shard had a quorum. It must remain the highest
     /// tag, because the record is appended after the shard's other metadata.
     Gathered = 255,

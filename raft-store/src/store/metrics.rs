@@ -26,6 +26,36 @@ pub struct StoreMetrics {
     pub records_read: AtomicU64,
     /// State records that applied commands have put or deleted.
     pub records_written: AtomicU64,
+    /// Group commits, from their start to the end of their fsync.
+    #[doc(hidden)]
+    pub writes: Operations,
+    /// The writes and fsyncs of LMDB transactions, such as checkpoints.
+    #[doc(hidden)]
+    pub checkpoints: Operations,
+}
+
+/// Counts the starts and ends of blocking disk operations, so that another thread can detect one that hangs.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct Operations {
+    started: AtomicU64,
+    finished: AtomicU64,
+}
+
+impl Operations {
+    /// The number of the oldest unfinished operation.
+    pub fn running(&self) -> Option<u64> {
+        let finished = self.finished.load(Ordering::Acquire);
+        (self.started.load(Ordering::Relaxed) > finished).then_some(finished)
+    }
+
+    pub(crate) fn start(&self) {
+        self.started.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn finish(&self) {
+        self.finished.fetch_add(1, Ordering::Release);
+    }
 }
 
 impl StoreMetrics {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use throng_protocol::model::Level;
 use tokio::sync::watch;
 
-use super::WriteQueue;
+use super::{WriteQueue, commit_delay};
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, OnDurable, Op, StoreFailure};
 
@@ -124,6 +124,9 @@ fn run(queue: &WriteQueue, mut medium: impl Medium) {
                         ?took,
                         "the disk is slow: ack latency includes an fsync on a majority of the core nodes"
                     );
+                }
+                if let Some(delay) = commit_delay(took) {
+                    std::thread::sleep(delay);
                 }
             }
         }
