@@ -54,8 +54,10 @@ fn is_registered(tree: &Tree, name: &str) -> bool {
         bare,
         name.trim_start_matches("throng_"),
         bare.trim_start_matches("throng_"),
-        // The edge's registry adds this prefix.
+        // The registries add these prefixes.
         bare.trim_start_matches("throng_gateway_"),
+        bare.trim_start_matches("throng_core_"),
+        name.trim_start_matches("throng_core_"),
     ];
     tree.rust().any(|file| {
         candidates

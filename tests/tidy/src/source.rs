@@ -6,7 +6,7 @@ use crate::{File, Finding, Tree};
 /// Files that may use `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
     (
-        "bench/src/throttle.rs",
+        "tests/cluster/src/throttle.rs",
         "rustix cannot read the CPU clock of another process",
     ),
     (
