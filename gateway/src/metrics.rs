@@ -1,16 +1,12 @@
 //! Prometheus metrics of an edge. Names start with `throng_gateway_`, except those common to all processes.
 
 mod audience;
-mod certificates;
 mod core_nodes;
-mod declare;
 mod history;
 mod inbox;
-mod latency;
 mod lists;
 mod memory;
 mod modes;
-mod overload;
 mod rate_limits;
 mod transports;
 
@@ -21,19 +17,16 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use throng_protocol::cluster::{BUILD, NEWEST_VERSION};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Shed;
 use throng_protocol::ids::{AppId, EdgeId, Region};
+use throng_transport::metrics::{Certificates, Durations, Labels, ProcessMetrics, metrics};
 use throng_transport::overload::{Overloads, Queue};
 use throng_transport::{HandedCounts, HandshakeCounts, Lifetime};
 
 use crate::refused::Refused;
-use certificates::Certificates;
 use core_nodes::CoreNodes;
-use declare::metrics;
 use inbox::InboxCounts;
-use latency::Durations;
 use modes::ModeCounts;
 use rate_limits::RateLimitCounts;
 
@@ -43,8 +36,6 @@ pub(crate) use lists::ListCounts;
 pub(crate) use memory::MemoryCounts;
 pub(crate) use modes::BusyChannel;
 pub(crate) use rate_limits::LimitOutcome;
-
-type Labels = Vec<(String, String)>;
 
 metrics! {
     /// The metrics of an edge. Clones share their values.
@@ -65,7 +56,7 @@ metrics! {
         worker_connections: Family<Labels, Gauge> = "worker_connections",
         /// Datagrams of migrated clients that arrived at another worker's socket, by outcome.
         handed_datagrams: Family<Labels, Counter> = "handed_datagrams",
-        /// Ack latency: from when this edge starts processing a message to its ack.
+        /// Ack latency: from the client's first attempt to send a message to its ack.
         pub ack: Durations = "ack_seconds",
         /// Attempts to send a message that got no ack because the cluster was overloaded, unavailable or failing.
         failed_sends: Counter = "failed_sends",
@@ -126,7 +117,7 @@ metrics! {
         pub redirects: Counter = "upstream_redirects",
         /// Request attempts that a core node did not answer.
         pub upstream_failures: Counter = "upstream_failures",
-        pub overloads: Overloads,
+        pub overloads: Overloads = nested,
         /// Requests to core nodes for lists, inboxes, groups and unread counts of users.
         pub list_requests: Counter = "list_requests",
         pub lists: ListCounts = nested,
@@ -134,7 +125,7 @@ metrics! {
         /// Entries the slowest client has not acknowledged.
         pub unacked_max: Gauge = "unacked_max",
         /// Exported without the prefix, like `level`.
-        build: Family<Labels, Gauge>,
+        pub process: ProcessMetrics,
         /// The cluster version; 0 until a core node has reported it.
         pub level: Gauge,
     }
@@ -159,13 +150,7 @@ impl Metrics {
         ];
         let labels = labels.map(|(name, value)| (name.to_owned(), value)).to_vec();
         self.info.get_or_create(&labels).set(1);
-        let labels = [
-            ("version", BUILD.to_owned()),
-            ("wire", NEWEST_VERSION.to_string()),
-            ("commit", throng_transport::build::commit().to_owned()),
-        ];
-        let labels = labels.map(|(name, value)| (name.to_owned(), value)).to_vec();
-        self.build.get_or_create(&labels).set(1);
+        self.process.identify();
     }
 
     /// Updates the expiry times of the certificates.
@@ -257,18 +242,13 @@ impl Metrics {
     /// Builds a registry with all metrics.
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
-        registry.register(
-            "throng_build_info",
-            "Build and cluster wire version of this process; always 1",
-            self.build.clone(),
-        );
+        self.process.register(&mut registry);
         registry.register(
             "throng_level",
             "Cluster version (level); 0 until a core node has reported it",
             self.level.clone(),
         );
         self.register(registry.sub_registry_with_prefix("throng_gateway"));
-        registry.register_collector(Box::new(overload::OverloadMetrics(self.overloads.clone())));
         registry
     }
 }

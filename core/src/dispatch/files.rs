@@ -157,7 +157,7 @@ async fn sign<T>(ctx: &Context, signing: StoreCall<'_, T>) -> Result<T, Refusal>
         return Err(shed(ctx, None));
     }
     let _pending = Arc::clone(&ctx.files.signing);
-    let signed = work::external(call(&ctx.cluster.counters().files, signing));
+    let signed = work::external(limit(&ctx.cluster.counters().files, signing));
     signed.await.map_err(unavailable)
 }
 
@@ -169,11 +169,25 @@ fn shed(ctx: &Context, app: Option<&AppId>) -> Refusal {
     overloaded("too many requests are waiting for the file store", delay)
 }
 
-/// Limits the duration of a call to the store, and counts its failure.
+/// Calls the store. Unlike a signature, which is computed locally, a success shows that the store works.
 async fn call<T>(counters: &FileCounters, pending: StoreCall<'_, T>) -> Result<T, String> {
+    let result = limit(counters, pending).await;
+    result.inspect(|_| counters.store_health.succeed())
+}
+
+/// Limits the duration of a call to the store, and counts its failure.
+async fn limit<T>(counters: &FileCounters, pending: StoreCall<'_, T>) -> Result<T, String> {
     let result = timeout(FILE_CALL_TIMEOUT, pending).await;
     let result = result.unwrap_or_else(|_| Err(format!("no response within {FILE_CALL_TIMEOUT:?}")));
-    counters.store_errors.inc_by(u64::from(result.is_err()));
+    if let Err(error) = &result {
+        counters.store_errors.inc();
+        if counters.store_health.fail() {
+            tracing::warn!(
+                error = error.as_str(),
+                "the file store is failing; test it with `throng ctl files verify`"
+            );
+        }
+    }
     result
 }
 

@@ -1,5 +1,6 @@
 //! The monitoring endpoints: `/healthz`, `/readyz` and `/metrics`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,9 +10,10 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::registry::Registry;
+use throng_protocol::cluster::PeerId;
 use throng_protocol::placement::META_SHARD;
 use throng_state::query;
-use throng_transport::CertificatesInUse;
+use throng_transport::{CertificatesInUse, PathStats};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -35,16 +37,31 @@ pub(super) struct Monitored {
     pub registry: Registry,
 }
 
+impl Monitored {
+    /// The paths to edges and core nodes.
+    fn node_paths(&self) -> BTreeMap<PeerId, PathStats> {
+        let paths = self.traffic.paths(&self.ctx.cluster).into_iter();
+        let of_node =
+            |(peer, path): (Option<PeerId>, _)| Some((peer.filter(|peer| *peer != PeerId::Admin)?, path));
+        paths.filter_map(of_node).collect()
+    }
+}
+
 /// Serves until `stop` is cancelled.
 pub(super) async fn serve(listener: TcpListener, monitored: Monitored, stop: CancellationToken) {
+    let monitored = Arc::new(monitored);
     let router = Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
-        .with_state(Arc::new(monitored));
+        .with_state(Arc::clone(&monitored));
     let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned());
-    if let Err(error) = served.await {
-        tracing::error!(%error, "the HTTP endpoints have stopped");
+    let paths = || monitored.node_paths();
+    tokio::select! {
+        served = served.into_future() => if let Err(error) = served {
+            tracing::error!(%error, "the HTTP endpoints have stopped");
+        },
+        () = monitored.metrics.process.sample(&paths) => {}
     }
 }
 
@@ -79,10 +96,8 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
         registry,
     } = &*monitored;
     let cluster = &ctx.cluster;
-    let (storage, store) = (metrics.storage.clone(), store.clone());
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || storage.observe_disk(&store)).await {
-        tracing::debug!(%error, "cannot measure the store");
-    }
+    metrics.storage.observe_disk(store.clone()).await;
+    metrics.process.observe(&monitored.node_paths());
     if let Some(meta) = cluster.shards.get(META_SHARD)
         && let Ok(Some(completed_ms)) = meta.read(query::last_backup_ms)
     {

@@ -163,7 +163,10 @@ pub(crate) async fn find(
         }
     };
     let error = match timeout(limit, found).await {
-        Ok(Ok(candidates)) => return Ok(candidates),
+        Ok(Ok(candidates)) => {
+            host.context().counters.indexer.engine_health.succeed();
+            return Ok(candidates);
+        }
         Ok(Err(error)) => error,
         Err(_) => EngineError::Unavailable("the query has timed out".to_owned()),
     };
@@ -175,7 +178,7 @@ pub(crate) async fn find(
         tracing::warn!(%shard, reason, "a search has found its index lost; rebuilding it");
         signals.request_rebuild();
     }
-    host.context().counters.indexer.engine_errors.inc();
+    host.context().counters.indexer.count_engine_error();
     Err(error)
 }
 

@@ -143,7 +143,8 @@ impl HistoryCache {
         let (_turn, by) = match ask.grant {
             Some(_) => (None, by),
             None => {
-                let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info)).await;
+                let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info));
+                let turn = self.metrics.overloads.timed(Queue::CatchUp, turn).await;
                 let turn =
                     turn.map_err(|reason| self.metrics.overloaded(Queue::CatchUp, Some(&info.app), reason))?;
                 // A catch-up read gets a new deadline, so that its wait in the queue does not count.
@@ -345,7 +346,8 @@ impl HistoryCache {
         place: &PagePlace,
     ) -> Result<Arc<Kept>, Refused> {
         // Limit the wait in the queue: beyond `PAGE_FILL_WAIT_MAX`, a direct read on a core node is faster.
-        let turn = self.reads.enter(1, PAGE_FILL_WAIT_MAX, || flow_of(info)).await;
+        let turn = self.reads.enter(1, PAGE_FILL_WAIT_MAX, || flow_of(info));
+        let turn = self.metrics.overloads.timed(Queue::CacheFill, turn).await;
         let _turn =
             turn.map_err(|reason| self.metrics.overloaded(Queue::CacheFill, Some(&info.app), reason))?;
         if let Some(shorter) = shorter {

@@ -1,5 +1,6 @@
 //! The HTTP monitoring endpoints of an edge: `/healthz`, `/readyz` and `/metrics`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
@@ -9,7 +10,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
-use throng_transport::Lifetime;
+use throng_protocol::cluster::PeerId;
+use throng_transport::{Lifetime, PathStats};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -36,8 +38,9 @@ pub(super) async fn serve(
     stop: CancellationToken,
 ) {
     let registry = Mutex::new(current.get().process.metrics.registry());
+    let process = current.get().process.metrics.process.clone();
     let observed = Arc::new(Observed {
-        current,
+        current: current.clone(),
         workers,
         registry,
     });
@@ -47,9 +50,18 @@ pub(super) async fn serve(
         .route("/metrics", get(metrics))
         .with_state(observed);
     let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned());
-    if let Err(error) = served.await {
-        tracing::error!(%error, "the HTTP endpoints have stopped");
+    let paths = || core_paths(&current.get());
+    tokio::select! {
+        served = served.into_future() => if let Err(error) = served {
+            tracing::error!(%error, "the HTTP endpoints have stopped");
+        },
+        () = process.sample(&paths) => {}
     }
+}
+
+fn core_paths(state: &State) -> BTreeMap<PeerId, PathStats> {
+    let links = state.upstream.link_stats().into_iter();
+    links.map(|link| (PeerId::Core(link.node), link.path)).collect()
 }
 
 async fn readyz(observed: extract::State<Arc<Observed>>) -> Response {
@@ -101,6 +113,7 @@ async fn metrics(observed: extract::State<Arc<Observed>>) -> Response {
     counted.unreached_shards.set(metrics::gauge(unreached));
     counted.observe_certificates(&state.process.certificates.lifetimes());
     counted.observe_core_nodes(&state.upstream.link_stats());
+    counted.process.observe(&core_paths(&state));
     counted.observe_handshakes(&observed.workers.handshakes());
     counted.observe_handed(&observed.workers.handed());
     if let Some(store) = &state.process.store {

@@ -213,6 +213,8 @@ fn run(
         if started_tx.send(Ok(Arc::clone(&endpoint))).is_err() {
             return;
         }
+        let process = serving.current.get().process.metrics.process.clone();
+        tokio::spawn(async move { process.probe_lag().await });
         serving.serve(worker, Arc::clone(&endpoint)).await;
         // Give the close frames time to reach the clients.
         let _ = timeout(CLOSE_GRACE, endpoint.wait_idle()).await;

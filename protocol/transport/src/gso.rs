@@ -55,7 +55,10 @@ pub(crate) fn send(
 
 /// The tokio runtime for quinn's endpoints, with the GSO fallback on its sockets, and with [`Timer`].
 #[derive(Debug)]
-pub(crate) struct GsoRuntime;
+pub(crate) struct GsoRuntime {
+    /// A server's socket, whose drops are counted while its endpoint lives.
+    pub _watched: Option<Arc<std::net::UdpSocket>>,
+}
 
 impl Runtime for GsoRuntime {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {

@@ -58,6 +58,9 @@ mod hedge;
 mod in_use;
 pub mod link;
 #[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod metrics;
+#[cfg(feature = "server")]
 mod networks;
 #[cfg(feature = "server")]
 mod origins;

@@ -1,16 +1,20 @@
-//! Counts the work that a process sheds, by queue and app, in a sliding window.
+//! Counts the work that a process sheds, by queue and app, in a sliding window, and measures the waits in those queues.
 //!
 //! Edges and core nodes export the counts as metrics for the alerts. `throng ctl status` reads those of edges, and gets a core
 //! node's counts with its status.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::poll_immediate;
 use parking_lot::{Mutex, MutexGuard};
 use throng_protocol::cluster::RecentlyShed;
 use throng_protocol::ids::{AppId, NodeId, ShardId};
 use tokio::time::Instant;
+
+use crate::metrics::Durations;
 
 /// How long a refusal counts as recent.
 pub const WINDOW: Duration = Duration::from_secs(10);
@@ -95,6 +99,7 @@ pub struct Overloads(Arc<Mutex<Counts>>);
 #[derive(Debug, Default)]
 struct Counts {
     totals: BTreeMap<&'static str, u64>,
+    waits: BTreeMap<&'static str, Durations>,
     logged: BTreeMap<&'static str, Instant>,
     /// Oldest first, each with its start.
     buckets: VecDeque<(Instant, BTreeMap<Queue, Refusals>)>,
@@ -150,6 +155,27 @@ impl Overloads {
         }
     }
 
+    /// Awaits a turn in a queue, and records the wait unless the turn is free.
+    pub async fn timed<T>(&self, queue: Queue, turn: impl Future<Output = T>) -> T {
+        let mut turn = pin!(turn);
+        if let Some(free) = poll_immediate(&mut turn).await {
+            return free;
+        }
+        let since = Instant::now();
+        let decision = turn.await;
+        self.record_wait(queue, since.elapsed());
+        decision
+    }
+
+    /// Records the wait of a request that found its queue busy.
+    pub fn record_wait(&self, queue: Queue, wait: Duration) {
+        self.0.lock().waits.entry(queue.name()).or_default().observe(wait);
+    }
+
+    pub(crate) fn waits(&self) -> BTreeMap<&'static str, Durations> {
+        self.0.lock().waits.clone()
+    }
+
     /// All refusals since the start, by `queue`.
     pub fn totals(&self) -> BTreeMap<&'static str, u64> {
         self.0.lock().totals.clone()
@@ -198,7 +224,26 @@ impl Overloads {
 
 #[cfg(test)]
 mod tests {
+    use prometheus_client::encoding::text::encode;
+    use prometheus_client::registry::Registry;
+
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_turn_that_is_not_free_counts_as_a_wait() {
+        let (overloads, mut registry, mut text) = (Overloads::default(), Registry::default(), String::new());
+        overloads.register(&mut registry);
+        overloads.timed(Queue::Lists, async {}).await;
+        let busy = async {
+            tokio::task::yield_now().await;
+            tokio::time::advance(WINDOW).await;
+        };
+        overloads.timed(Queue::Lists, busy).await;
+        encode(&mut text, &registry).unwrap();
+        for series in [r#"sum{queue="lists"} 10.0"#, r#"count{queue="lists"} 1"#] {
+            assert!(text.contains(&format!("queue_wait_seconds_{series}\n")), "{text}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_busiest_of_many_apps_is_named_until_its_refusals_leave_the_window() {

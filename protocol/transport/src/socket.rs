@@ -127,7 +127,13 @@ pub(crate) fn endpoint(
     server: Option<quinn::ServerConfig>,
 ) -> Result<quinn::Endpoint, BindError> {
     let addr = local_addr(&socket)?;
-    quinn::Endpoint::new(config(secret, addr), server, socket, Arc::new(GsoRuntime))
+    let runtime = GsoRuntime {
+        #[cfg(feature = "server")]
+        _watched: secret.and_then(|_| crate::metrics::watch_drops(&socket)),
+        #[cfg(not(feature = "server"))]
+        _watched: None,
+    };
+    quinn::Endpoint::new(config(secret, addr), server, socket, Arc::new(runtime))
         .map_err(|source| BindError::new(addr, source))
 }
 

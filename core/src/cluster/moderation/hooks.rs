@@ -191,6 +191,7 @@ impl Hooks {
                     let result = hook.call(&*client, &review, ticket).await;
                     let result = result.and_then(|verdict| validate(verdict, &review, limits));
                     counters.count_hook(result_label(&result));
+                    counters.record_call(&review.app, result.is_ok());
                     hooks.finish(&review, hook.settle(&review, ticket, result));
                 });
                 calls.pending.entry(id).or_default().clone()

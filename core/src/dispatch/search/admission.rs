@@ -85,7 +85,7 @@ impl Admission {
     ) -> Result<Permit<'_>, Refusal> {
         let wait = deadline.saturating_duration_since(Instant::now());
         let turn = self.groups.enter(1, wait, || Some(Flow::group(of.app, of.group)));
-        let turn = turn.await;
+        let turn = overloads.timed(Queue::Search, turn).await;
         turn.map_err(|reason| {
             overloads.record(Queue::Search, Some(of.app));
             // With a slow engine, a search holds its turn for about a second.

@@ -1,18 +1,35 @@
 //! Storage metrics: the size of the store, free disk space, and the time of the last backup.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use throng_transport::metrics::metrics;
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
-#[derive(Debug, Clone, Default)]
-pub(in crate::node) struct StorageMetrics {
-    store_bytes: Gauge,
-    store_bytes_max: Gauge,
-    disk_free: Gauge,
-    disk_size: Gauge,
-    last_backup: Gauge,
+/// How long a scrape waits for the disk before it reports the previous sizes. `throng ctl status` waits for twice as long.
+const DISK_WAIT_MAX: Duration = Duration::from_secs(1);
+
+metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(in crate::node) struct StorageMetrics {
+        /// Size of the store's files, including the WAL.
+        store_bytes: Gauge = "store_size_bytes",
+        /// Size at which the store is full, even if the disk is not.
+        store_bytes_max: Gauge = "store_size_max_bytes",
+        /// Space available to this process on the store's file system.
+        disk_free: Gauge = "disk_free_bytes",
+        /// Size of the store's file system.
+        disk_size: Gauge = "disk_size_bytes",
+        /// When the last backup of any node of the cluster was completed, in Unix seconds; 0 if none was recorded.
+        last_backup: Gauge = "last_backup_timestamp_seconds",
+        /// Held during a measurement, so that a hung disk blocks only one thread.
+        measuring: Arc<Mutex<()>>,
+    }
 }
 
 fn set(gauge: &Gauge, value: u64) {
@@ -37,8 +54,23 @@ impl StorageMetrics {
         set(&self.store_bytes_max, bytes as u64);
     }
 
-    /// Measures the store's directory and its file system. Blocks.
-    pub fn observe_disk(&self, store: &Path) -> io::Result<()> {
+    /// Measures the store's directory and its file system, unless the disk hangs.
+    pub async fn observe_disk(&self, store: PathBuf) {
+        let metrics = self.clone();
+        let measured = async {
+            let turn = Arc::clone(&self.measuring).lock_owned().await;
+            spawn_blocking(move || {
+                let _turn = turn;
+                metrics.measure(&store)
+            })
+            .await
+        };
+        if let Ok(Ok(Err(error))) = timeout(DISK_WAIT_MAX, measured).await {
+            tracing::debug!(%error, "cannot measure the store");
+        }
+    }
+
+    fn measure(&self, store: &Path) -> io::Result<()> {
         let disk = rustix::fs::statvfs(store)?;
         // Without the blocks that are reserved for root.
         set(&self.disk_free, disk.f_bavail.saturating_mul(disk.f_frsize));
@@ -49,33 +81,5 @@ impl StorageMetrics {
 
     pub fn observe_backup(&self, completed_ms: u64) {
         set(&self.last_backup, completed_ms / 1_000);
-    }
-
-    pub fn register(&self, r: &mut Registry) {
-        r.register(
-            "throng_core_store_size_bytes",
-            "Size of the store's files, including the WAL",
-            self.store_bytes.clone(),
-        );
-        r.register(
-            "throng_core_store_size_max_bytes",
-            "Size at which the store is full, even if the disk is not",
-            self.store_bytes_max.clone(),
-        );
-        r.register(
-            "throng_core_disk_free_bytes",
-            "Space available to this process on the store's file system",
-            self.disk_free.clone(),
-        );
-        r.register(
-            "throng_core_disk_size_bytes",
-            "Size of the store's file system",
-            self.disk_size.clone(),
-        );
-        r.register(
-            "throng_core_last_backup_timestamp_seconds",
-            "When the last backup of any node of the cluster was completed, in Unix seconds; 0 if none was recorded",
-            self.last_backup.clone(),
-        );
     }
 }

@@ -7,30 +7,22 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_protocol::cluster::PeerId;
 use throng_transport::PathStats;
+use throng_transport::metrics::{Labels, metrics, peer_label};
 
-use super::Labels;
-
-/// Series by peer; at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) peers get their own.
-#[derive(Debug, Default)]
-pub(super) struct TrafficMetrics {
-    /// Has series only for connected edges and core nodes.
-    round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
-    sent: Family<Labels, Counter>,
-    received: Family<Labels, Counter>,
-    /// The peers that have series.
-    exported: Mutex<BTreeSet<Option<PeerId>>>,
-}
-
-/// The value of the `peer` label.
-fn name(peer: Option<PeerId>) -> String {
-    match peer {
-        Some(PeerId::Core(node)) => format!("core-{node}"),
-        Some(PeerId::Edge(edge)) => format!("edge-{edge}"),
-        Some(PeerId::Admin) => "admin".to_owned(),
-        None => "others".to_owned(),
+metrics! {
+    /// Series by peer; at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) peers get their own.
+    #[derive(Debug, Default)]
+    pub(super) struct TrafficMetrics {
+        /// Round-trip time to a connected edge or core node.
+        round_trip: Family<Labels, Gauge<f64, AtomicU64>> = "peer_round_trip_seconds",
+        /// Bytes of datagrams sent to an edge, a core node or operators' tools.
+        sent: Family<Labels, Counter> = "peer_sent_bytes",
+        /// Bytes of datagrams received from an edge, a core node or operators' tools.
+        received: Family<Labels, Counter> = "peer_received_bytes",
+        /// The peers that have series.
+        exported: Mutex<BTreeSet<Option<PeerId>>>,
     }
 }
 
@@ -39,14 +31,14 @@ impl TrafficMetrics {
     pub fn observe(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
         let mut exported = self.exported.lock();
         for peer in exported.iter().filter(|peer| !paths.contains_key(peer)) {
-            let labels = vec![("peer".to_owned(), name(*peer))];
+            let labels = peer_label(*peer);
             self.round_trip.remove(&labels);
             self.sent.remove(&labels);
             self.received.remove(&labels);
         }
         *exported = paths.keys().copied().collect();
         for (peer, path) in paths {
-            let labels = vec![("peer".to_owned(), name(*peer))];
+            let labels = peer_label(*peer);
             // Operator tools share one label and connect from anywhere, so their round-trip time is meaningless.
             let is_node = matches!(peer, Some(PeerId::Core(_) | PeerId::Edge(_)));
             match path.round_trip.filter(|_| is_node) {
@@ -68,23 +60,5 @@ impl TrafficMetrics {
                     .store(bytes, Ordering::Relaxed);
             }
         }
-    }
-
-    pub fn register(&self, r: &mut Registry) {
-        r.register(
-            "throng_core_peer_round_trip_seconds",
-            "Round-trip time to a connected edge or core node",
-            self.round_trip.clone(),
-        );
-        r.register(
-            "throng_core_peer_sent_bytes",
-            "Bytes of datagrams sent to an edge, a core node or operators' tools",
-            self.sent.clone(),
-        );
-        r.register(
-            "throng_core_peer_received_bytes",
-            "Bytes of datagrams received from an edge, a core node or operators' tools",
-            self.received.clone(),
-        );
     }
 }

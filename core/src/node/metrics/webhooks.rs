@@ -5,18 +5,22 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_protocol::cluster::events::{Webhook, WebhookState};
 use throng_protocol::ids::AppId;
+use throng_transport::metrics::metrics;
 
 use crate::counters::Labels;
 
-#[derive(Debug, Default)]
-pub(in crate::node) struct WebhookMetrics {
-    lag: Family<Labels, Gauge>,
-    failures: Family<Labels, Gauge>,
-    /// The series of the last scrape. Clearing all of them could hide one from a concurrent scrape.
-    exported: Mutex<BTreeSet<Labels>>,
+metrics! {
+    #[derive(Debug, Default)]
+    pub(in crate::node) struct WebhookMetrics {
+        /// Age of the oldest event that a webhook's receiver has not acknowledged; 0 if it has caught up.
+        lag: Family<Labels, Gauge> = "webhook_lag_seconds",
+        /// Consecutive failed requests of a webhook.
+        failures: Family<Labels, Gauge> = "webhook_failures",
+        /// The series of the last scrape. Clearing all of them could hide one from a concurrent scrape.
+        exported: Mutex<BTreeSet<Labels>>,
+    }
 }
 
 impl WebhookMetrics {
@@ -50,30 +54,18 @@ impl WebhookMetrics {
             self.failures.remove(stale);
         }
     }
-
-    pub fn register(&self, r: &mut Registry) {
-        r.register(
-            "throng_core_webhook_lag_seconds",
-            "Age of the oldest event that a webhook's receiver has not acknowledged; 0 if it has caught up",
-            self.lag.clone(),
-        );
-        r.register(
-            "throng_core_webhook_failures",
-            "Consecutive failed requests of a webhook",
-            self.failures.clone(),
-        );
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use prometheus_client::registry::Registry;
     use throng_protocol::cluster::events::{EventFilter, WebhookError};
 
     use super::*;
 
     #[test]
     fn a_disabled_webhook_lags_even_after_a_seek_and_a_paused_one_has_no_series() {
-        let (metrics, mut registry) = (WebhookMetrics::default(), Registry::default());
+        let (metrics, mut registry) = (WebhookMetrics::default(), Registry::with_prefix("throng_core"));
         metrics.register(&mut registry);
         for (state, expected) in [
             (WebhookState::Active, Some("0")),

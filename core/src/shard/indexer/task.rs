@@ -137,7 +137,7 @@ impl Indexer<'_> {
                     tracing::warn!(shard = %self.replica.shard(), %failure, "indexing for search has failed; retrying");
                 }
                 if let Failure::Engine(error) = &failure {
-                    self.context.counters.indexer.engine_errors.inc();
+                    self.context.counters.indexer.count_engine_error();
                     signals.state.lock().wants_rebuild |= matches!(error, EngineError::Lost(_));
                 }
                 failing_since.get_or_insert_with(Instant::now);

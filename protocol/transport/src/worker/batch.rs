@@ -6,6 +6,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use quinn::udp::{EcnCodepoint, Transmit, UdpSocketState};
 use socket2::SockRef;
@@ -14,6 +15,7 @@ use tokio::net::UdpSocket;
 
 use super::SEGMENTS_MAX;
 use crate::gso;
+use crate::metrics::watch_drops;
 
 /// The number of slots in a batch, and so the maximum number of messages per `sendmmsg`. Larger batches gained nothing measurable.
 pub(super) const BATCH: usize = 64;
@@ -30,6 +32,7 @@ pub(super) struct Outlet {
     names_source: bool,
     /// Whether the socket marks datagrams as ECN-capable by default. If not, `sendmmsg` is not used, because `linux::send` sets no mark.
     marks: bool,
+    _watched: Option<Arc<std::net::UdpSocket>>,
 }
 
 impl Outlet {
@@ -39,6 +42,7 @@ impl Outlet {
         let addr = socket.local_addr()?;
         let marks = mark(&SockRef::from(&socket), addr).is_ok();
         Ok(Self {
+            _watched: watch_drops(&socket),
             io: UdpSocket::from_std(socket)?,
             udp,
             #[cfg(target_os = "linux")]
