@@ -5,6 +5,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod clock_skew;
+mod failure_detector;
 pub(crate) mod health;
 pub(crate) mod heartbeats;
 pub(crate) mod identity;
@@ -67,6 +68,7 @@ pub(crate) struct Cluster {
     pub peer_timeout: Duration,
     pub heartbeats: Heartbeats,
     pub health: Health,
+    pub detector: failure_detector::FailureDetector,
     pub sharing: sharing::Sharing,
     pub skew: ClockSkew,
     pub rtt: RttMonitor,
@@ -354,6 +356,8 @@ impl Cluster {
     /// The most likely leader of a shard, for routing.
     pub fn known_leader(&self, shard: ShardId) -> Option<NodeId> {
         match self.shards.get(shard) {
+            // A replica learns of a new leader only after it has stored the vote.
+            _ if self.disk_delay().is_stalled => self.claimant(shard).or_else(|| self.leader_of(shard)),
             Some(replica) if !self.is_remote(shard) => replica.handle().leadership().leader,
             _ => self.leader_of(shard),
         }

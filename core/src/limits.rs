@@ -142,6 +142,13 @@ pub const LEASE_RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// retransmissions.
 pub const APPEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 
+/// How long a vote may wait for the voter's disk: for the commit in progress, and then for its own. It counts for as long as its
+/// election runs.
+pub(crate) const VOTE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A commit that takes this long may outlast the deadline of its request at an edge.
+pub(crate) const SLOW_COMMIT: Duration = Duration::from_secs(1);
+
 /// A follower's minimum timeout for handling a Raft heartbeat; it is extended to the leader's timeout if that is longer. It is short, so
 /// that heartbeats that wait for a stalled disk do not use up [`RAFT_REQUESTS_IN_FLIGHT_PER_LANE`].
 pub const HEARTBEAT_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);

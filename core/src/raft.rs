@@ -11,9 +11,11 @@
 //! are not delayed for batching, because they also carry the probes of linearizable reads. Commands are opaque bytes here.
 
 mod compaction;
+mod election_backoff;
 mod group_commit;
 mod handle;
 mod lanes;
+mod leadership;
 mod liveness;
 mod log_hold;
 mod network;
@@ -27,9 +29,11 @@ mod snapshot_slot;
 mod transport;
 mod watchdog;
 
+pub(crate) use election_backoff::Elections;
 pub(crate) use group_commit::Urgency;
-pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
+pub(crate) use handle::{GroupParts, ProposeError, ShardHandle};
 pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
+pub(crate) use leadership::Leadership;
 pub(crate) use liveness::leaderless_timeout;
 pub(crate) use log_hold::LogHolds;
 pub(crate) use reconfiguration::Target;

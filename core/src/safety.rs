@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{NodeDirectory, NodeState, NodeStatus, ShardStatus, ShardsReport};
+use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::model::Level;
 
@@ -20,6 +21,12 @@ pub use advice::{Advice, Problem};
 
 /// Begins the wait reason of a replica that is being refilled, which lacks acked entries although it has a log.
 pub(crate) const REFILLING: &str = "this node started with an empty store and has no vote yet";
+
+/// The wait reason of all replicas of a node whose fsync hangs.
+#[doc(hidden)]
+pub const DISK_STALLED: &str = "this node's disk is stalled: an fsync has not returned for seconds. The node counts as failed, so stop no \
+                                other core node. Repair the disk; if `throng ctl status` says that this node may fail, you can also \
+                                restart or replace it";
 
 /// A cluster as one observer sees it.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +45,9 @@ pub struct NodeHealth {
     pub state: NodeState,
     /// The replicas that do not work, so usually none.
     pub faults: BTreeMap<ShardId, Fault>,
+    /// The members from which it receives no heartbeat.
+    #[serde(with = "Since::<5>")]
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 /// Why a shard cannot rely on a replica.
@@ -57,7 +67,7 @@ impl From<NodeState> for NodeHealth {
     fn from(state: NodeState) -> Self {
         Self {
             state,
-            faults: BTreeMap::new(),
+            ..Self::default()
         }
     }
 }
@@ -110,6 +120,9 @@ impl NodeHealth {
         Self {
             state,
             faults: faults.collect(),
+            unreachable: overview
+                .map(|overview| overview.unreachable.clone())
+                .unwrap_or_default(),
         }
     }
 }
@@ -174,6 +187,52 @@ impl Model {
         self.runs(node) && self.fault(node, shard).is_none()
     }
 
+    /// Whether two nodes run, and the path between them is cut in at least one direction.
+    pub fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
+        let misses = |from, to| {
+            self.nodes
+                .get(&from)
+                .is_some_and(|health| health.unreachable.contains(&to))
+        };
+        self.runs(one) && self.runs(other) && (misses(one, other) || misses(other, one))
+    }
+
+    /// The pairs of nodes with a cut path, the lower id first.
+    pub fn cuts(&self) -> Vec<(NodeId, NodeId)> {
+        let pairs = self
+            .nodes
+            .keys()
+            .flat_map(|one| self.nodes.keys().map(|other| (*one, *other)));
+        pairs
+            .filter(|(one, other)| one < other && self.is_cut(*one, *other))
+            .collect()
+    }
+
+    /// Whether those of `among` that `node` reaches, itself included, are a majority of `voters`.
+    pub(crate) fn reaches_majority(&self, node: NodeId, among: &[NodeId], voters: &[NodeId]) -> bool {
+        is_majority(voters, &|other| {
+            among.contains(&other) && !self.is_cut(node, other)
+        })
+    }
+
+    /// Those of `nodes` that reach each other. Of two nodes with a cut path, the one with more cuts is left out. That is a lower bound of
+    /// the largest such set, and exact for one isolated node or one cut.
+    fn connected(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let mut nodes = nodes.to_vec();
+        loop {
+            let cuts = |node: &NodeId| nodes.iter().filter(|other| self.is_cut(*node, **other)).count();
+            match nodes
+                .iter()
+                .copied()
+                .max_by_key(cuts)
+                .filter(|worst| cuts(worst) > 0)
+            {
+                Some(worst) => nodes.retain(|node| *node != worst),
+                None => return nodes,
+            }
+        }
+    }
+
     /// The shards of the map.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> {
         self.report.map.shards.iter().map(|shard| shard.id)
@@ -234,12 +293,22 @@ impl Model {
     /// Checks that every shard of these nodes keeps a quorum without them and without the drained nodes.
     pub fn check_stop(&self, nodes: &[NodeId]) -> Result<(), Problem> {
         for shard in self.shards().chain(self.report.placement.forming.keys().copied()) {
-            for (voters, staying) in self.configurations(shard, nodes) {
-                let voters = voters.as_slice();
+            for (voters, mut staying) in self.configurations(shard, nodes) {
+                staying.retain(|node| !nodes.contains(node));
+                let (voters, connected) = (voters.as_slice(), self.connected(&staying));
                 if !voters.iter().any(|node| nodes.contains(node))
-                    || is_majority(voters, &|node| staying.contains(&node) && !nodes.contains(&node))
+                    || is_majority(voters, &|node| connected.contains(&node))
                 {
                     continue;
+                }
+                if is_majority(voters, &|node| staying.contains(&node)) {
+                    return Err(Problem {
+                        what: format!(
+                            "shard {shard} would have no quorum: {} cannot all reach each other",
+                            names::nodes(&staying)
+                        ),
+                        next: Advice::AwaitReady(staying),
+                    });
                 }
                 let missing = voters
                     .iter()
@@ -266,7 +335,9 @@ impl Model {
     /// How many more of a shard's voters may fail, whichever they are.
     pub fn spare(&self, shard: ShardId) -> usize {
         let spare = |(voters, staying): (Vec<NodeId>, Vec<NodeId>)| {
-            staying.len().saturating_sub(voters.len() / 2 + 1)
+            self.connected(&staying)
+                .len()
+                .saturating_sub(voters.len() / 2 + 1)
         };
         self.configurations(shard, &[])
             .map(spare)
@@ -285,7 +356,10 @@ impl Model {
 
     /// Those of `nodes` that a change must not rely on.
     pub(crate) fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
-        let is_fit = |node: &NodeId| self.nodes.get(node) == Some(&NodeHealth::default());
+        let is_fit = |node: &NodeId| {
+            let health = self.nodes.get(node);
+            health.is_some_and(|health| health.state == NodeState::Up && health.faults.is_empty())
+        };
         nodes.iter().copied().filter(|node| !is_fit(node)).collect()
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod change_log;
 mod compaction;
 mod crowd;
 mod diffusion;
+pub(crate) mod disk_monitor;
 mod drafts;
 mod events;
 mod host;
@@ -52,6 +53,7 @@ pub(crate) struct ShardContext {
     /// The interval of retention passes, and of checks for deleted data and for log compaction.
     pub sweep_every: Duration,
     pub counters: Counters,
+    pub disk: Arc<disk_monitor::DiskMonitor>,
     pub events: EventRecorder,
     pub indexing: indexer::Indexing,
     pub writers: Arc<writers::Writers>,

@@ -4,11 +4,13 @@
 //! peers, so of two concurrent drains at least one sees the other. The lower id waits for the higher one to withdraw.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{NodeOverview, NodeState, ShardsReport};
+use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::placement::META_SHARD;
 use throng_state::query;
@@ -28,6 +30,11 @@ const DRAIN_CHECKS_MAX: usize = 5;
 pub(super) struct Report {
     health: NodeHealth,
     zone: Option<Region>,
+    /// How long a write is likely to wait for the sender's disk.
+    #[serde(with = "Since::<5>")]
+    disk_delay_ms: u32,
+    #[serde(with = "Since::<5>")]
+    is_disk_stalled: bool,
 }
 
 /// The inputs of the model that are not in the map.
@@ -44,6 +51,23 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    /// The lag of a peer's disk, by its last report.
+    pub(super) fn disk_delay(&self, node: NodeId) -> Duration {
+        let ms = self
+            .peers
+            .lock()
+            .get(&node)
+            .map_or(0, |report| report.disk_delay_ms);
+        Duration::from_millis(ms.into())
+    }
+
+    pub(super) fn is_disk_stalled(&self, node: NodeId) -> bool {
+        self.peers
+            .lock()
+            .get(&node)
+            .is_some_and(|report| report.is_disk_stalled)
+    }
+
     pub(super) fn record(&self, node: NodeId, report: Option<Report>) {
         let mut peers = self.peers.lock();
         match report {
@@ -85,13 +109,16 @@ fn faults(cluster: &Cluster) -> BTreeMap<ShardId, Fault> {
 
 /// This node's report.
 pub(super) fn report(cluster: &Cluster) -> Report {
-    let known = cluster.health.faults.lock().clone();
+    let (known, disk) = (cluster.health.faults.lock().clone(), cluster.disk_delay());
     Report {
         health: NodeHealth {
             state: cluster.own_state(),
             faults: known.unwrap_or_else(|| faults(cluster)),
+            unreachable: cluster.unreachable_peers(),
         },
         zone: cluster.zone(),
+        disk_delay_ms: u32::try_from(disk.worst().as_millis()).unwrap_or(u32::MAX),
+        is_disk_stalled: disk.is_stalled,
     }
 }
 
@@ -187,6 +214,8 @@ impl Cluster {
             .into_iter()
             .filter(|(_, fault)| *fault == Fault::Lagging);
         overview.lagging = lagging.map(|(shard, _)| shard).collect();
+        overview.disk_latency_ms = u64::try_from(self.disk_delay().recent.as_millis()).unwrap_or(u64::MAX);
+        overview.unreachable = self.unreachable_peers();
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
             .and_then(|meta| meta.read(query::erasure_jobs).ok())

@@ -5,7 +5,7 @@
 //! heartbeats prove that the group is alive and has no other leader, and renew the lease that writes need. They are sent about
 //! every second node heartbeat, for all shards at once, so that two fit into a lease.
 //!
-//! A node heartbeat decides nothing: openraft alone determines the leader and when an election starts.
+//! Node heartbeats can make a leader [resign](failure_detector), but openraft alone elects the next one.
 
 mod schedule;
 
@@ -31,7 +31,7 @@ use crate::cluster::Cluster;
 use crate::cluster::health::{self, Report};
 use crate::cluster::rate_limits::Debits;
 use crate::cluster::stale::{self, StoreCheck};
-use crate::cluster::{recovery, sharing};
+use crate::cluster::{failure_detector, recovery, sharing};
 use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
 use crate::raft::NODE_HEARTBEAT_LANE;
 
@@ -138,6 +138,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             Some(()) = in_flight.next() => continue,
         }
         stale::on_tick(&cluster);
+        failure_detector::on_tick(&cluster);
         health::on_tick(&cluster);
         recovery::hold_replicas(&cluster);
         distribute_debits(&cluster);

@@ -17,7 +17,7 @@ use crate::limits::LEADER_QUIET;
 use crate::settings::Preferred;
 
 pub(crate) use balancer::run;
-pub(crate) use transfer::{evacuate, evacuate_all, transfer_leadership};
+pub(crate) use transfer::{evacuate, evacuate_all, obstacle, transfer_leadership};
 
 /// The operator's preferences for leader placement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,16 +34,7 @@ pub(super) struct Report {
 pub(crate) struct Sharing {
     /// The last report of each live peer.
     peers: Mutex<BTreeMap<NodeId, Report>>,
-    disk: Mutex<Disk>,
     full_queues: AtomicUsize,
-}
-
-/// The store's counters at the last round in which it committed, and the mean time of that round's commits.
-#[derive(Debug, Default)]
-struct Disk {
-    commits: u64,
-    micros: u64,
-    sync_micros: u64,
 }
 
 impl Sharing {
@@ -54,16 +45,16 @@ impl Sharing {
 
 /// This node's report.
 pub(super) fn report(cluster: &Cluster) -> Report {
+    let context = cluster.shards.context();
     Report {
-        writers: cluster.shards.context().writers.recent(),
-        sync_micros: cluster.sharing.disk.lock().sync_micros,
+        writers: context.writers.recent(),
+        sync_micros: u64::try_from(context.disk.last_latency().as_micros()).unwrap_or(u64::MAX),
         full_queues: cluster.sharing.full_queues.load(Ordering::Relaxed),
     }
 }
 
 /// Sizes the commit queues of the shards that this node leads. Call once per round of Raft heartbeats.
 pub(super) fn resize_queues(cluster: &Cluster, led: &[Arc<Replica>]) {
-    sample_disk(cluster);
     let full = led.iter().filter(|replica| replica.queues().take_full());
     cluster.sharing.full_queues.store(full.count(), Ordering::Relaxed);
     let (own, mut peers) = (report(cluster), cluster.sharing.peers.lock());
@@ -96,19 +87,6 @@ fn shared_sync_time(reports: &[&Report], voters: usize) -> Option<Duration> {
     quorum
         .filter(|_| apps == Apps::Several)
         .map(Duration::from_micros)
-}
-
-fn sample_disk(cluster: &Cluster) {
-    let (metrics, mut disk) = (cluster.shards.store().metrics(), cluster.sharing.disk.lock());
-    let [commits, micros] =
-        [&metrics.commits, &metrics.commit_micros].map(|count| count.load(Ordering::Relaxed));
-    if let Some(sync_micros) = (micros - disk.micros).checked_div(commits - disk.commits) {
-        *disk = Disk {
-            commits,
-            micros,
-            sync_micros,
-        };
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::ShardId;
@@ -23,6 +24,7 @@ use super::metrics::placement::PlacementMetrics;
 use super::readiness::Readiness;
 use super::status_log::StatusLog;
 use super::{CoreNode, CoreParts, STORE_FOLDER};
+use crate::clock::SharedClock;
 use crate::cluster::clock_skew::{self, ClockSkew};
 use crate::cluster::heartbeats::{self, Heartbeats};
 use crate::cluster::identity::{self, Identity};
@@ -66,17 +68,7 @@ pub(super) async fn start(
     let peers = Arc::new(Peers::new(pool.clone(), &initial));
     let feeds = Arc::<FeedRegistry>::default();
     let (abdicated, stop) = (CancellationToken::new(), CancellationToken::new());
-    let context = ShardContext {
-        node: config.id,
-        timing: config.shard_timing(),
-        events: crate::shard::EventRecorder::new(Arc::clone(&parts.clock)),
-        clock: parts.clock,
-        sweep_every: parts.sweep_every,
-        counters: Counters::default(),
-        writers: Arc::default(),
-        indexing: Default::default(),
-        settings: watch::Sender::new(settings),
-    };
+    let context = shard_context(config, settings, parts.clock, parts.sweep_every);
     let (store, listener) = (parts.store, feeds.clone());
     let shards = ShardHost::new(context, store, listener, abdicated.clone(), stop.clone());
     let (meta, stored) = open_meta(config, &shards).await?;
@@ -94,6 +86,7 @@ pub(super) async fn start(
         peer_timeout: leaderless_timeout(config.shard_timing()) / 2,
         heartbeats: Heartbeats::default(),
         health: Default::default(),
+        detector: Default::default(),
         sharing: Default::default(),
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
@@ -123,6 +116,26 @@ pub(super) async fn start(
     };
     node.spawn_tasks(config, initial, loaded, parts.observe);
     Ok(node)
+}
+
+fn shard_context(
+    config: &CoreConfig,
+    settings: CoreSettings,
+    clock: SharedClock,
+    sweep_every: Duration,
+) -> ShardContext {
+    ShardContext {
+        node: config.id,
+        timing: config.shard_timing(),
+        events: crate::shard::EventRecorder::new(Arc::clone(&clock)),
+        clock,
+        sweep_every,
+        counters: Counters::default(),
+        writers: Arc::default(),
+        disk: Arc::default(),
+        indexing: Default::default(),
+        settings: watch::Sender::new(settings),
+    }
 }
 
 fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {

@@ -18,21 +18,24 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::Plane;
 use throng_raft_store::wire::Stand;
 use throng_raft_store::{CommandBytes, LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::compaction;
+use super::election_backoff::ElectionBackoff;
 use super::group_commit::{GroupCommit, Urgency};
+use super::leadership::{self, Leadership};
 use super::liveness::Liveness;
 use super::log_hold::LogHolds;
 use super::network::NetworkFactory;
 use super::pacing::Pacer;
 use super::pre_vote::TieBreaker;
 use super::watchdog::{Position, Watchdog};
-use super::{Raft, Target, Transport};
+use super::{Elections, Raft, Target, Transport};
 use crate::limits::{
-    LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
+    LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SLOW_COMMIT,
+    SUPERSEDED_AFTER,
 };
 
 /// Why a proposal or a read failed. After any error except `NotLeader`, a proposal can still take effect.
@@ -50,17 +53,6 @@ pub(crate) enum ProposeError {
     /// No quorum responded in time. The entry may still be committed.
     #[error("no quorum in time")]
     Timeout,
-}
-
-/// One replica's view of its shard's leadership.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Leadership {
-    pub leader: Option<NodeId>,
-    /// Whether this replica is the leader.
-    pub leads: bool,
-    pub term: u64,
-    /// When the other fields last changed; `None` if they never have.
-    pub since: Option<Instant>,
 }
 
 /// A snapshot of a Raft group's metrics on this replica.
@@ -100,6 +92,12 @@ pub(crate) struct ShardHandle {
     liveness: Arc<Liveness>,
     /// When a proposal without a lease last triggered a heartbeat.
     expedited: Arc<Mutex<Option<Instant>>>,
+    /// See [`Self::commits_slowly`].
+    commits_slowly: Arc<AtomicBool>,
+    /// The last term in which this replica has [resigned](Self::resign).
+    resigned: watch::Sender<Option<u64>>,
+    /// Ends the proposals in flight at a resignation.
+    discard: Arc<Notify>,
 }
 
 /// A running Raft instance, with its member id and background tasks.
@@ -108,6 +106,7 @@ pub(super) struct Group {
     pub raft: Raft,
     pub member: Member,
     pub tie_breaker: Arc<TieBreaker>,
+    pub backoff: Arc<ElectionBackoff>,
     pacer: Arc<Pacer>,
     pub log_size: LogSize,
     /// How long a member counts as alive after a response to this leader.
@@ -164,6 +163,9 @@ impl ShardHandle {
             proposals: Arc::default(),
             liveness: Arc::new(Liveness::new(timing)),
             expedited: Arc::default(),
+            commits_slowly: Arc::default(),
+            resigned: watch::Sender::default(),
+            discard: Arc::default(),
         };
         let parts = GroupParts {
             timing,
@@ -201,7 +203,7 @@ impl ShardHandle {
         );
         let began_with_entries = log.holds_entries();
         let log_size = log.size();
-        let tie_breaker = Arc::clone(&network.tie_breaker);
+        let (tie_breaker, backoff) = (Arc::clone(&network.tie_breaker), Arc::clone(&network.backoff));
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let config = Arc::new(openraft::Config {
             // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.
@@ -211,13 +213,13 @@ impl ShardHandle {
             enable_elect: self.may_campaign(),
             ..Arc::unwrap_or_clone(config)
         });
-        let raft = Raft::new(member.id(), config, network, log, state)
+        let raft = Raft::new(member.id(), config, network, log.owned_by(member), state)
             .await
             .map_err(|error| error.to_string())?;
         // It may have changed while the log was being reapplied.
         raft.runtime_config().elect(self.may_campaign());
-        let follows =
-            AbortOnDropHandle::new(tokio::spawn(track_leadership(raft.clone(), member, leadership)));
+        let follows = leadership::track(raft.clone(), member, self.resigned.subscribe(), leadership);
+        let follows = AbortOnDropHandle::new(tokio::spawn(follows));
         let purges = compaction::purge_after_snapshots(
             raft.clone(),
             Arc::clone(&self.holds),
@@ -229,6 +231,7 @@ impl ShardHandle {
             raft,
             member,
             tie_breaker,
+            backoff,
             pacer,
             log_size,
             alive_for: super::leaderless_timeout(timing) / 2,
@@ -336,21 +339,32 @@ impl ShardHandle {
 
     /// Whether this replica has had evidence of a leader with a quorum, itself or another, within [`super::leaderless_timeout`].
     fn has_live_leader(&self) -> bool {
-        if self.leadership().leads
-            && let Some(group) = self.group.get()
-        {
-            let metrics = group.raft.metrics();
-            // The guard blocks the Raft group, so keep its scope short.
-            let ago = {
-                let metrics = metrics.borrow_watched();
-                let alone = metrics.heartbeat.as_ref().is_some_and(|nodes| nodes.len() == 1);
-                let acked = metrics.last_quorum_acked.map(|at| at.elapsed());
-                if alone { Some(Duration::ZERO) } else { acked }
-            };
-            let at = ago.and_then(|ago| Instant::now().checked_sub(ago));
-            at.into_iter().for_each(|at| self.liveness.on_quorum_ack(at));
+        if let Some(at) = self.last_quorum_ack() {
+            self.liveness.on_quorum_ack(at);
         }
         self.liveness.has_leader()
+    }
+
+    /// On the leader, when it sent the last message that a quorum has acknowledged.
+    pub fn last_quorum_ack(&self) -> Option<Instant> {
+        let group = self.group.get().filter(|_| self.leadership().leads)?;
+        let metrics = group.raft.metrics();
+        // The guard blocks the Raft group, so keep its scope short.
+        let (term, ago) = {
+            let metrics = metrics.borrow_watched();
+            let alone = metrics.heartbeat.as_ref().is_some_and(|nodes| nodes.len() == 1);
+            let acked = metrics.last_quorum_acked.map(|at| at.elapsed());
+            (metrics.current_term, if alone { Duration::ZERO } else { acked? })
+        };
+        group.backoff.on_leader(term, true);
+        Instant::now().checked_sub(ago)
+    }
+
+    pub fn elections(&self) -> Elections {
+        self.group
+            .get()
+            .map(|group| group.backoff.counts())
+            .unwrap_or_default()
     }
 
     /// Initializes the Raft group with `voters`. Succeeds if it is already initialized.
@@ -419,10 +433,11 @@ impl ShardHandle {
         let metrics = metrics.borrow_watched();
         let members = &metrics.membership_config;
         let voters: BTreeSet<NodeId> = members.voter_ids().map(|id| Member::of(id).node).collect();
+        let term = metrics.vote.leader_id.term;
         Some(GroupMembers {
             shard: self.shard,
-            term: metrics.vote.leader_id.term,
-            leads: metrics.state == ServerState::Leader,
+            term,
+            leads: metrics.state == ServerState::Leader && *self.resigned.borrow() != Some(term),
             voters: voters.into_iter().collect(),
             is_changing: members.membership().get_joint_config().len() > 1,
         })
@@ -484,35 +499,49 @@ impl ShardHandle {
     pub async fn propose(&self, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
-        // Pass the future to `timeout` directly: binding it to a variable would enlarge this function's future, which every message has.
-        let proposed = timeout(PROPOSE_TIMEOUT, async {
-            let mut pause = LEASE_RETRY_PAUSE;
-            loop {
-                match self
-                    .proposals
-                    .propose(raft, CommandBytes(command.clone()), urgency)
-                    .await
-                {
-                    Ok(reply) => return Ok(reply.0),
-                    Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
-                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))
-                        if self.awaits_lease(&to) =>
-                    {
-                        // The next regular heartbeat, which would renew the lease, may be a large part of a lease away.
-                        self.expedite_heartbeat().await;
-                        wait(&mut pause).await;
-                    }
-                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                        return Err(self.redirect(&to));
-                    }
-                    Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
-                        return Err(ProposeError::Discarded);
-                    }
-                    Err(RaftError::APIError(other)) => return Err(ProposeError::Stopped(other.to_string())),
-                }
+        let began = Instant::now();
+        // Pass the future to `timeout_at` directly: binding it to a variable would enlarge this function's future, which every message has.
+        let result = tokio::select! {
+            biased;
+            proposed = timeout_at(began + PROPOSE_TIMEOUT, self.commit(raft, command, urgency)) => {
+                proposed.unwrap_or(Err(ProposeError::Timeout))
             }
-        });
-        proposed.await.unwrap_or(Err(ProposeError::Timeout))
+            () = self.discard.notified() => Err(ProposeError::Discarded),
+        };
+        self.commits_slowly
+            .store(began.elapsed() >= SLOW_COMMIT, Ordering::Relaxed);
+        result
+    }
+
+    /// Whether the last proposal took so long that its caller may have given up.
+    pub fn commits_slowly(&self) -> bool {
+        self.commits_slowly.load(Ordering::Relaxed)
+    }
+
+    async fn commit(&self, raft: &Raft, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
+        let mut pause = LEASE_RETRY_PAUSE;
+        loop {
+            match self
+                .proposals
+                .propose(raft, CommandBytes(command.clone()), urgency)
+                .await
+            {
+                Ok(reply) => return Ok(reply.0),
+                Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) if self.awaits_lease(&to) => {
+                    // The next regular heartbeat, which would renew the lease, may be a large part of a lease away.
+                    self.expedite_heartbeat().await;
+                    wait(&mut pause).await;
+                }
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
+                    return Err(self.redirect(&to));
+                }
+                Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
+                    return Err(ProposeError::Discarded);
+                }
+                Err(RaftError::APIError(other)) => return Err(ProposeError::Stopped(other.to_string())),
+            }
+        }
     }
 
     /// A ReadIndex barrier: waits until a quorum has confirmed this replica as the leader, and all entries committed before the call
@@ -624,6 +653,22 @@ impl ShardHandle {
         transferred.map_err(|error| error.to_string())
     }
 
+    /// Steps down at once, without a write or a response. The followers are released from the lease, and `successor` campaigns
+    /// without waiting for an election timeout. This replica can be elected again.
+    pub fn resign(&self, successor: Option<NodeId>) {
+        let Leadership { leads, term, .. } = self.leadership();
+        let Some(group) = self.group.get().filter(|_| leads) else {
+            return;
+        };
+        group.pacer.suspend();
+        // A transfer to itself ends its heartbeats and its lease like any other, but names no candidate.
+        let to = successor.map_or(group.member.id(), |node| self.id_of(node));
+        let raft = group.raft.clone();
+        tokio::spawn(async move { raft.trigger().transfer_leader(to).await });
+        self.resigned.send_replace(Some(term));
+        self.discard.notify_waiters();
+    }
+
     /// Enables or disables this replica's candidacy in elections.
     pub fn stand_for_election(&self, may: bool) {
         self.may_stand.store(may, Ordering::Relaxed);
@@ -696,32 +741,4 @@ async fn within<T>(
     future: impl Future<Output = Result<T, ProposeError>>,
 ) -> Result<T, ProposeError> {
     timeout(limit, future).await.unwrap_or(Err(ProposeError::Timeout))
-}
-
-/// Publishes the leadership from openraft's metrics, until the group stops or the last handle is dropped.
-async fn track_leadership(raft: Raft, me: Member, sender: watch::Sender<Leadership>) {
-    let mut metrics = raft.server_metrics();
-    loop {
-        let now = {
-            let metrics = metrics.borrow_watched();
-            Leadership {
-                leader: metrics.current_leader.map(|id| Member::of(id).node),
-                leads: metrics.state == ServerState::Leader && metrics.current_leader == Some(me.id()),
-                term: metrics.vote.leader_id.term,
-                since: sender.borrow().since,
-            }
-        };
-        sender.send_if_modified(|known| {
-            let changed = *known != now;
-            if changed {
-                let since = Some(Instant::now());
-                *known = Leadership { since, ..now };
-            }
-            changed
-        });
-        if metrics.changed().await.is_err() {
-            sender.send_replace(Leadership::default());
-            return;
-        }
-    }
 }

@@ -13,18 +13,20 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
+use throng_planted::planted;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
+use super::election_backoff::ElectionBackoff;
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, VOTE_LANE};
 use super::log_hold::LogHolds;
 use super::pacing::Pacer;
 use super::pre_vote::TieBreaker;
 use super::snapshot_sender::SnapshotSender;
 use super::transport::{SendError, Transport};
-use crate::limits::APPEND_TIMEOUT;
+use crate::limits::{APPEND_TIMEOUT, VOTE_TIMEOUT};
 
 /// The stream of a follower's responses to append requests.
 type Answers<'s> =
@@ -39,6 +41,7 @@ pub(super) struct NetworkFactory<T> {
     pacer: Option<Arc<Pacer>>,
     holds: Arc<LogHolds>,
     pub(super) tie_breaker: Arc<TieBreaker>,
+    pub(super) backoff: Arc<ElectionBackoff>,
 }
 
 impl<T: Transport> NetworkFactory<T> {
@@ -57,6 +60,7 @@ impl<T: Transport> NetworkFactory<T> {
             pacer,
             holds,
             tie_breaker: Arc::new(TieBreaker::new(timing.tick())),
+            backoff: Arc::new(ElectionBackoff::new(timing)),
         }
     }
 
@@ -184,11 +188,14 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let timeout = if planted!("late_vote_ignored") {
+            option.soft_ttl()
+        } else {
+            VOTE_TIMEOUT
+        };
+        self.from.backoff.on_candidacy(rpc.vote.leader_id.term);
         let body = RaftBody::Vote(rpc);
-        match self
-            .call(VOTE_LANE, body, RPCTypes::Vote, option.soft_ttl())
-            .await?
-        {
+        match self.call(VOTE_LANE, body, RPCTypes::Vote, timeout).await? {
             RaftAnswer::Vote(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
@@ -197,17 +204,19 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if !self.from.tie_breaker.may_request(&rpc) {
-            return Err(Unreachable::from_string(
-                "another replica has just requested a pre-vote for the same term",
-            )
-            .into());
+        if self.from.backoff.is_waiting() || !self.from.tie_breaker.may_request(&rpc) {
+            return Err(Unreachable::from_string("another election is under way").into());
         }
         let body = RaftBody::PreVote(rpc);
         match self
-            .call(VOTE_LANE, body, RPCTypes::PreVote, option.soft_ttl())
+            .call(
+                VOTE_LANE,
+                body,
+                RPCTypes::PreVote,
+                self.from.backoff.pre_vote_timeout(),
+            )
             .await?
         {
             RaftAnswer::Vote(response) => Ok(response),

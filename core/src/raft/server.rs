@@ -15,6 +15,8 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::{AppendEntriesResponse, RaftAnswer, RaftBody, RaftRequest, resolve_transfer};
 use throng_raft_store::{ShardTiming, StateReader, TypeConfig};
 use tokio::sync::watch;
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::Group as MemberGroup;
@@ -23,7 +25,7 @@ use super::reconfiguration::Admitted;
 use super::snapshot_receiver::{IncomingSnapshots, Part};
 use super::{ShardHandle, Target, Transport};
 use crate::counters::Counters;
-use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT, SNAPSHOT_STALL_TIMEOUT};
+use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT, SNAPSHOT_STALL_TIMEOUT, VOTE_TIMEOUT};
 use crate::settings::CoreSettings;
 
 /// The Raft groups of this node, as targets of RPCs.
@@ -140,7 +142,8 @@ impl Group {
         request: AppendEntriesRequest<TypeConfig>,
         heartbeat_timeout: Duration,
     ) -> Result<RaftAnswer, String> {
-        let raft = &self.member(life)?.raft;
+        let MemberGroup { raft, backoff, .. } = self.member(life)?;
+        let term = request.vote.leader_id.term;
         // Record the commit index before the append, which never completes on a hanging disk. A deposed leader's index is valid too.
         if let Some(committed) = request.leader_commit {
             self.handle.watchdog().on_commit(committed.index);
@@ -154,10 +157,10 @@ impl Group {
             APPEND_TIMEOUT
         };
         // Boxed to keep the future small: it is moved several times before it runs.
-        let answer = tokio::time::timeout(limit, raft.append_entries(request).boxed()).await;
-        let answer = answer.map_err(|_| "the disk did not sync in time".to_owned())?;
-        let answer = AppendEntriesResponse::from(answer.map_err(text)?);
+        let answer = timeout(limit, raft.append_entries(request).boxed()).await;
+        let answer = AppendEntriesResponse::from(answer.map_err(late)?.map_err(text)?);
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+            backoff.on_leader(term, false);
             self.handle.on_leader_message();
         }
         if matches!(answer, AppendEntriesResponse::Success) {
@@ -179,21 +182,35 @@ impl Group {
             return Ok(RaftAnswer::Stands(self.handle.stand()));
         }
         let MemberGroup {
-            raft, tie_breaker, ..
+            raft,
+            tie_breaker,
+            backoff,
+            ..
         } = self.member(life)?;
         match body {
             RaftBody::Vote(mut request) => {
                 resolve_transfer(&mut request, raft.metrics().borrow_watched().vote);
-                raft.vote(request).await.map(RaftAnswer::Vote).map_err(text)
+                let (term, voting) = (
+                    request.vote.leader_id.term,
+                    timeout(VOTE_TIMEOUT, raft.vote(request)),
+                );
+                let answer = backoff.vote(
+                    term,
+                    voting,
+                    |answer| matches!(answer, Ok(Ok(answer)) if answer.vote_granted),
+                );
+                answer.await.map_err(late)?.map(RaftAnswer::Vote).map_err(text)
             }
             RaftBody::PreVote(request) => {
-                let mut answer = raft.pre_vote(request.clone()).await.map_err(text)?;
-                answer.vote_granted = answer.vote_granted && tie_breaker.may_grant(&request);
+                let answer = timeout(backoff.pre_vote_timeout(), raft.pre_vote(request.clone())).await;
+                let mut answer = answer.map_err(late)?.map_err(text)?;
+                answer.vote_granted =
+                    answer.vote_granted && !backoff.is_waiting() && tie_breaker.may_grant(&request);
                 Ok(RaftAnswer::Vote(answer))
             }
             RaftBody::Transfer(request) => {
-                let answer = raft.handle_transfer_leader(request).await;
-                answer.map(RaftAnswer::Transfer).map_err(text)
+                let answer = timeout(APPEND_TIMEOUT, raft.handle_transfer_leader(request)).await;
+                answer.map_err(late)?.map(RaftAnswer::Transfer).map_err(text)
             }
             RaftBody::SnapshotBegin => {
                 let (transport, leadership) = (transport.clone(), self.handle.watch_leadership());
@@ -257,6 +274,11 @@ impl Group {
 pub(crate) fn is_log_reverted(lane: u8, response: &Bytes) -> bool {
     let is_conflict = |answer| matches!(answer, RaftAnswer::Append(AppendEntriesResponse::Conflict));
     lane == HEARTBEAT_LANE && RaftAnswer::decode(response).is_ok_and(is_conflict)
+}
+
+/// A Raft group handles no message while it stores a vote.
+fn late(_: Elapsed) -> String {
+    "the disk did not sync in time".to_owned()
 }
 
 fn text(error: impl ToString) -> String {

@@ -186,3 +186,30 @@ fn only_zones_that_a_balance_can_separate_count_as_violated() {
     model.report.placement.zones.clear();
     assert_eq!(model.warnings(), []);
 }
+
+#[test]
+fn a_cut_path_protects_the_node_that_connects_its_ends() {
+    let mut model = six(&[]);
+    let mut misses = |node, peer| {
+        model
+            .nodes
+            .get_mut(&NodeId(node))
+            .unwrap()
+            .unreachable
+            .insert(NodeId(peer));
+    };
+    // Only the first two share a shard.
+    misses(5, 4);
+    misses(1, 6);
+    assert_eq!(
+        (may_fail(&model), model.tolerated_failures()),
+        (vec![1, 2, 3, 4, 5], 0)
+    );
+    assert_eq!(model.cuts(), [(NodeId(1), NodeId(6)), (NodeId(4), NodeId(5))]);
+    model.nodes.remove(&NodeId(4));
+    assert_eq!(
+        model.cuts(),
+        [(NodeId(1), NodeId(6))],
+        "a node that is down has no path"
+    );
+}

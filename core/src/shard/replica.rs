@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::ShardContext;
 use super::crowd::Source;
 use super::diffusion::{JournalSignals, has_journal};
+use super::disk_monitor::DiskMonitor;
 use super::events::EventRecorder;
 use super::inbox_updates::InboxUpdates;
 use super::indexer::IndexSignals;
@@ -29,6 +30,7 @@ use crate::counters::Counters;
 use crate::limits::MANAGEMENT_COMMIT_WAIT;
 use crate::raft::{Position, ProposeError, ShardHandle};
 use crate::refusal::{accepted, refused};
+use crate::safety::DISK_STALLED;
 use crate::shard::change_log::ChangeLog;
 use crate::shard::outbox::OutboxSignals;
 
@@ -82,6 +84,7 @@ pub(crate) struct Replica {
     observed: Observed,
     queues: Queues,
     counters: Counters,
+    disk: Arc<DiskMonitor>,
     events: EventRecorder,
     leasing: Mutex<()>,
     importing: Mutex<()>,
@@ -113,6 +116,7 @@ impl Replica {
             reader,
             observed,
             counters: context.counters.clone(),
+            disk: Arc::clone(&context.disk),
             events: context.events.clone(),
             leasing: Mutex::new(()),
             importing: Mutex::new(()),
@@ -406,18 +410,20 @@ impl Replica {
 
     /// The symptom and the remedy, if the replica runs but does not advance.
     pub fn stall(&self) -> Option<&'static str> {
-        let Position { leads, .. } = self.handle.stalled().filter(|_| self.failure().is_none())?;
-        Some(match leads {
-            true => {
-                "the log does not advance, because this leader cannot commit: check the disks and logs of all core nodes, and stop \
-                 none of them"
+        let stall = match self.handle.stalled() {
+            _ if self.disk.delay().is_stalled => DISK_STALLED,
+            None => return None,
+            Some(Position { leads: true, .. }) => {
+                "the log does not advance, because this leader cannot commit: check the disks and logs of the other core nodes, and \
+                 stop only one that `throng ctl status` says may fail"
             }
-            false => {
+            Some(Position { leads: false, .. }) => {
                 "the replica does not advance although its leader has newer entries: stop no other core node. Unless it is receiving \
                  a snapshot, check this node's disk and network; if its data directory was restored from an older copy, start it on an \
                  empty one"
             }
-        })
+        };
+        self.failure().is_none().then_some(stall)
     }
 
     /// The digest that the `Digest` command at `index` has started, unless it was skipped or evicted.

@@ -42,7 +42,7 @@ pub(crate) async fn transfer_leadership(
 }
 
 /// Why a node cannot take over a shard at the moment.
-pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
+pub(crate) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     if node == cluster.id() {
         return Some("this node leads it already".to_owned());
     }
@@ -57,19 +57,22 @@ pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     if cluster.peers.watch_leaving().borrow().contains(&node) {
         return Some(format!("core node {node} is stopping or gone"));
     }
+    if cluster.health.is_disk_stalled(node) {
+        return Some(format!("the disk of core node {node} is stalled"));
+    }
     let is_clock_off = cluster.skew.differs_from(node);
     is_clock_off.then(|| format!("the clock of core node {node} differs too much from this node's"))
 }
 
 /// Offers a shard to its other voters in turn, until this node no longer leads it or the rounds are used up. Returns the number of offers.
 ///
-/// Voters that are draining or unresponsive are skipped, so that stopping a whole cluster, or its last live node, does not wait.
+/// Voters that are draining, stalled or unresponsive are skipped, so that stopping a whole cluster, or its last live node, does not wait.
 pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
     let mut leaving = cluster.peers.watch_leaving();
     let is_alive = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
     let others = cluster.voters_of(replica).into_iter();
     let others: Vec<NodeId> = others
-        .filter(|node| *node != cluster.id() && is_alive(node))
+        .filter(|node| *node != cluster.id() && is_alive(node) && !cluster.health.is_disk_stalled(*node))
         .collect();
     let mut leadership = replica.handle().watch_leadership();
     let mut offers = 0;
