@@ -1,4 +1,4 @@
-//! Parses a process's region, release and certificate expiry from its Prometheus metrics.
+//! Parses a process's region, release, certificate expiry and symptoms of failure from its Prometheus metrics.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -31,6 +31,31 @@ pub struct About {
     pub certificates: Vec<Certificate>,
     #[doc(hidden)]
     pub recently_shed: Vec<RecentlyShed>,
+    #[doc(hidden)]
+    pub symptoms: Vec<Symptom>,
+}
+
+/// A partial failure that a process observes now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Symptom {
+    /// A sustained loss of the packets sent to an edge or a core node.
+    PacketLoss {
+        peer: String,
+        percent: u8,
+    },
+    /// Sustained drops at its own sockets: their number in the last 10 s.
+    UdpDrops(u64),
+    /// The edge reaches a core node only through another one.
+    Relayed {
+        core: String,
+        via: String,
+    },
+    HookFailing {
+        app: String,
+    },
+    FileStoreFailing,
+    SearchEngineFailing,
 }
 
 /// A certificate in use.
@@ -84,8 +109,29 @@ impl About {
                 .filter_map(certificate)
                 .collect(),
             recently_shed: of("_recently_shed_requests").filter_map(shed).collect(),
+            symptoms: series.iter().filter_map(symptom).collect(),
         }
     }
+}
+
+fn symptom(series: &Series<'_>) -> Option<Symptom> {
+    let value = series.value.parse::<f64>().ok().filter(|value| *value > 0.0)?;
+    let label = |name: &str| series.labels.get(name).cloned();
+    Some(match series.name {
+        "throng_peer_packet_loss_ratio" => Symptom::PacketLoss {
+            peer: label("peer")?,
+            percent: (100.0 * value) as u8,
+        },
+        "throng_udp_recently_dropped_datagrams" => Symptom::UdpDrops(value as u64),
+        "throng_gateway_core_relayed" => Symptom::Relayed {
+            core: label("core")?,
+            via: label("via")?,
+        },
+        "throng_core_hook_failing" => Symptom::HookFailing { app: label("app")? },
+        "throng_core_file_store_failing" => Symptom::FileStoreFailing,
+        "throng_core_search_engine_failing" => Symptom::SearchEngineFailing,
+        _ => return None,
+    })
 }
 
 impl Certificate {

@@ -2,6 +2,7 @@
 
 mod overload;
 mod safety;
+mod symptoms;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,7 +13,7 @@ use throng_admin::Admin;
 use throng_admin::about::About;
 use throng_admin::health::Health;
 use throng_admin::probe::look;
-use throng_admin::verdict::{Core, Edge, Outage, Seen};
+use throng_admin::verdict::{Core, Edge, Outage, Seen, Verdict};
 use throng_core::safety::Model;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
@@ -129,9 +130,8 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
     seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
     let model = seen.model();
-    let mut status = status(&seen, &model, admin.identity());
+    let mut status = status(&seen, &model, admin.identity(), late);
     let claim = pending_claim(&admin, &status).await;
-    status.warnings.extend(late);
     status.warnings.extend(claim);
     let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
     status.not_members = former.map(|(_, node)| node.id.clone()).collect();
@@ -163,18 +163,20 @@ async fn pending_claim(admin: &Admin, status: &Status) -> Option<String> {
     matches!(is_claimed, Ok(Ok(false))).then(|| warning.to_owned())
 }
 
-fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Status {
+fn status(
+    seen: &Seen,
+    model: &Model,
+    identity: Option<ClusterIdentity>,
+    late_channels: Vec<String>,
+) -> Status {
     let is_recovered = seen.declared.is_some() && identity.is_some_and(ClusterIdentity::is_recovered);
     let warnings = model
         .after_recovery()
         .filter(|_| is_recovered)
         .into_iter()
         .chain(model.warnings());
-    let mut verdict = seen.verdict();
     let overloads = overloads(seen);
-    if !overloads.is_empty() && verdict.serves.unwrap_or(verdict.problems.is_empty()) {
-        "the cluster is overloaded, and refuses some requests:".clone_into(&mut verdict.text);
-    }
+    let verdict = verdict(seen, !overloads.is_empty(), !late_channels.is_empty());
     let outages = seen.outages();
     let silent = seen.cores.iter().filter(|core| core.status.is_none());
     let shards = seen.cores.iter().flat_map(|core| {
@@ -206,7 +208,10 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         overloads,
         unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
         outages: outages.iter().map(Outage::json).collect(),
-        warnings: warnings.map(|warning| warning.to_string()).collect(),
+        warnings: warnings
+            .map(|warning| warning.to_string())
+            .chain(late_channels)
+            .collect(),
         safety: Safety::of(seen, model),
         level: seen.cores.iter().filter_map(|core| core.about.level).max(),
         cluster_id: identity.map(|identity| identity.id().to_string()),
@@ -219,6 +224,28 @@ fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Stat
         edges: seen.edges.iter().map(edge_line).collect(),
         not_members: Vec::new(),
     }
+}
+
+/// Adds the processes' symptoms to the diagnosis, and corrects a summary that would hide them, an overload or a late channel.
+fn verdict(seen: &Seen, is_overloaded: bool, is_late: bool) -> Verdict {
+    let mut verdict = seen.verdict();
+    let symptoms = symptoms::problems(processes(seen));
+    let is_served = verdict.serves.unwrap_or(verdict.problems.is_empty());
+    if is_served && is_overloaded {
+        "the cluster is overloaded, and refuses some requests:".clone_into(&mut verdict.text);
+    } else if is_served && (is_late || !symptoms.is_empty()) {
+        let subject = verdict
+            .serves
+            .map_or("the core is available", |_| "clients are served");
+        verdict.text = format!("{subject}, but there are problems:");
+    }
+    verdict.problems.extend(symptoms);
+    verdict
+}
+
+fn processes(seen: &Seen) -> impl Iterator<Item = (&String, &About)> + Clone {
+    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
+    cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)))
 }
 
 /// A core node reports its refusals with its status too, so it needs no reachable `observe` address.
@@ -318,8 +345,7 @@ fn text(seen: &Seen, model: &Model, status: &Status, is_recovered: bool, shards:
 
 /// The build of the nodes, or the nodes of each build, if any of them reports one.
 fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
-    let cores = seen.cores.iter().map(|core| (&core.name, &core.about));
-    let all = cores.chain(seen.edges.iter().map(|edge| (&edge.name, &edge.about)));
+    let all = processes(seen);
     let is_complete = all.clone().all(|(_, about)| about.heard);
     let mut builds: BTreeMap<Option<String>, Vec<&str>> = BTreeMap::new();
     for (name, about) in all.filter(|(_, about)| about.heard) {

@@ -74,20 +74,20 @@ pub(super) fn problems(overloads: &[Overload]) -> Vec<String> {
     groups.iter().map(|group| problem(group)).collect()
 }
 
+/// Lists the first places of a problem.
+pub(super) fn list(places: &[String]) -> String {
+    match places.split_at_checked(PLACES_MAX) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => places.join(", "),
+    }
+}
+
 fn problem(group: &[&Overload]) -> String {
     let place = |overload: &&Overload| match &overload.target {
         Some(target) => format!("{} for {target}", overload.process),
         None => overload.process.clone(),
     };
-    let mut places = group
-        .iter()
-        .take(PLACES_MAX)
-        .map(place)
-        .collect::<Vec<_>>()
-        .join(", ");
-    if group.len() > PLACES_MAX {
-        places += &format!(" and {} more", group.len() - PLACES_MAX);
-    }
+    let places = list(&group.iter().map(place).collect::<Vec<_>>());
     let refused: u64 = group.iter().map(|overload| overload.refused).sum();
     let of_app: u64 = group.iter().map(|overload| overload.app_refused).sum();
     let (subject, remedy) = describe(&group[0].queue);
