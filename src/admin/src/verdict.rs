@@ -1,5 +1,6 @@
 //! Diagnoses cluster health from the processes' reports and suggests fixes. Pure.
 
+mod grey;
 mod outages;
 mod quorums;
 
@@ -7,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use throng_core::FAR_BEHIND;
-use throng_core::safety::Model;
+use throng_core::safety::{DISK_STALLED, Model};
 use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{NodeDirectory, NodeStatus, ShardStatus, ShardsReport, TooFar};
 use throng_protocol::ids::NodeId;
@@ -151,14 +152,20 @@ impl Seen {
         let waits: Vec<String> = self.cores.iter().filter_map(waits).collect();
         let lists_no_member = waits.iter().all(|wait| wait.contains("is not a member"))
             && silent.len() + waits.len() == self.cores.len();
-        match waits.is_empty() {
+        match waits.iter().all(|wait| wait.contains(DISK_STALLED)) {
             _ if self.placed().is_some() => {
                 problems.extend([self.quorum_problems(model, &silent), waits].concat())
             }
-            true => problems.extend(self.core_problem(model, unled, leaders.len(), &silent)),
-            // The reports of waiting replicas already name the missing nodes and the fix.
+            true => problems.extend(waits.into_iter().chain(self.core_problem(
+                model,
+                unled,
+                leaders.len(),
+                &silent,
+            ))),
+            // The other reports of waiting replicas already name the missing nodes and the fix.
             false => problems.extend(waits),
         }
+        problems.extend(self.grey_problems(model));
         problems.extend(self.cores.iter().filter_map(starting));
         problems.extend(self.cores.iter().filter_map(stopped));
         // Without a map it is unknown which recovery is possible, unless the release cannot spread its shards.

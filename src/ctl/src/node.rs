@@ -314,8 +314,11 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     if let Some((what, next)) = hindrance(&seen, node) {
         return Err(Failure::usage(what, name, next));
     }
-    let checked = spare::check(&file, &admin, node).await;
-    checked.map_err(|hindrance| Failure::usage(hindrance.what, &name, hindrance.next))?;
+    let check = || async {
+        let checked = spare::check(&file, &admin, node).await;
+        checked.map_err(|hindrance| Failure::usage(hindrance.what, &name, hindrance.next))
+    };
+    let model = check().await?;
     if dry_run {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
@@ -327,8 +330,16 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
         ));
         return Ok(Exit::Holds);
     }
-    let kept = admin.drain(node).await?;
+    // A node takes the peers that it cannot reach for down. The second check then detects a concurrent drain in its place.
+    let is_cut = model.members().into_iter().any(|other| model.is_cut(node, other));
+    let kept = match is_cut {
+        true => admin.drain_unchecked(node).await?,
+        false => admin.drain(node).await?,
+    };
     admin.remember(&cluster, |_| ());
+    if is_cut {
+        check().await?;
+    }
     if !kept.is_empty() {
         let shards: Vec<String> = kept.iter().map(ToString::to_string).collect();
         tell::say(format!(

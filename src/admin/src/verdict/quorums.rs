@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use throng_core::safety::{Model, NodeHealth};
+use throng_core::safety::{Fault, Model, NodeHealth};
 use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{ShardStatus, ShardsReport};
 use throng_protocol::ids::{NodeId, ShardId};
@@ -24,11 +24,13 @@ impl Seen {
     pub fn model(&self) -> Model {
         let report = self.declared.clone().unwrap_or_else(|| self.assumed_map());
         let nodes = self.cores.iter().filter_map(|core| {
-            let node = NodeId(core.id);
-            Some((
-                node,
-                NodeHealth::of(&report, core.status.as_ref()?, self.directories.get(&node)),
-            ))
+            let (node, status) = (NodeId(core.id), core.status.as_ref()?);
+            let mut health = NodeHealth::of(&report, status, self.directories.get(&node));
+            // A replica that knows no leader cannot tell how far it is behind.
+            for replica in status.shards.iter().filter(|replica| replica.leader.is_none()) {
+                health.faults.entry(replica.shard).or_insert(Fault::Lagging);
+            }
+            Some((node, health))
         });
         let overviews = self
             .directories

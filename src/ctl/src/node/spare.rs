@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::probe::look;
 use throng_admin::verdict::{Core, Seen};
+use throng_admin::{Admin, names};
+use throng_core::safety::{Fault, Model};
 use throng_protocol::cluster::{Hindrance, ShardStatus};
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
@@ -16,9 +17,9 @@ use super::change::PAUSE;
 /// How long the remaining replicas may take to apply the entries that were committed when the check began; it includes an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Checks that `node` may be stopped. Nodes report a stall only after some seconds, so this also watches their replicas reach the
-/// highest applied index of each shard.
-pub async fn check(file: &ClusterFile, admin: &Admin, node: NodeId) -> Result<(), Hindrance> {
+/// Checks that `node` may be stopped, by the same model as "may fail" in the status, and returns that model. Nodes report a stall only
+/// after some seconds, so this also watches enough replicas reach the highest applied index of each shard.
+pub async fn check(file: &ClusterFile, admin: &Admin, node: NodeId) -> Result<Model, Hindrance> {
     let refused = |problems: Vec<String>| Hindrance {
         what: format!("the cluster cannot spare this node now: {}", problems.join("; ")),
         next: "fix these problems first".to_owned(),
@@ -26,21 +27,42 @@ pub async fn check(file: &ClusterFile, admin: &Admin, node: NodeId) -> Result<()
     let mut watch = None;
     loop {
         let all = look(file, admin).await;
-        let seen = all.settled().shared_with(node);
+        let (seen, mut model) = (all.settled().shared_with(node), all.model());
+        let (targets, deadline) =
+            watch.get_or_insert_with(|| (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT));
+        let mut late = Vec::new();
+        for core in seen.cores.iter().filter(|core| core.id != node.0) {
+            let (shards, health) = (lagging(core, targets), model.nodes.get_mut(&NodeId(core.id)));
+            let Some(health) = health.filter(|_| !shards.is_empty()) else {
+                continue;
+            };
+            late.push(format!(
+                "{}: its replicas of {} have no leader, or do not advance to the entries that other nodes have applied",
+                core.name,
+                names::shards(&shards)
+            ));
+            for shard in shards {
+                health.faults.entry(shard).or_insert(Fault::Lagging);
+            }
+        }
+        let Err(problem) = model.check_stop(&[node]) else {
+            return Ok(model);
+        };
         let problems = seen.core_problems(node.0);
         if !problems.is_empty() {
             return Err(refused(problems));
         }
-        all.model().check_stop(&[node])?;
-        let (targets, deadline) =
-            watch.get_or_insert_with(|| (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT));
-        let others = seen.cores.iter().filter(|core| core.id != node.0);
-        let lagging: Vec<String> = others.filter_map(|core| lagging(core, targets)).collect();
-        if lagging.is_empty() {
-            return Ok(());
+        // Waiting helps only if lag is the sole obstacle.
+        for health in model.nodes.values_mut() {
+            health.faults.retain(|_, fault| *fault != Fault::Lagging);
         }
+        model.check_stop(&[node])?;
         if Instant::now() >= *deadline {
-            return Err(refused(lagging));
+            return Err(if late.is_empty() {
+                problem.into()
+            } else {
+                refused(late)
+            });
         }
         sleep(PAUSE).await;
     }
@@ -59,25 +81,15 @@ fn highest_applied(seen: &Seen) -> BTreeMap<ShardId, u64> {
     highest
 }
 
-/// Describes the replicas of a node that have no leader, or have not reached their target.
-fn lagging(core: &Core, targets: &BTreeMap<ShardId, u64>) -> Option<String> {
+/// The replicas of a node that have no leader, or have not reached their target.
+fn lagging(core: &Core, targets: &BTreeMap<ShardId, u64>) -> Vec<ShardId> {
     let lags = |replica: &&ShardStatus| {
         replica.leader.is_none()
             || targets
                 .get(&replica.shard)
                 .is_some_and(|target| replica.applied < *target)
     };
-    let shards: Vec<String> = replicas(core)
-        .filter(lags)
-        .map(|replica| replica.shard.to_string())
-        .collect();
-    (!shards.is_empty()).then(|| {
-        format!(
-            "{}: its replicas of shards {} have no leader, or do not advance to the entries that other nodes have applied",
-            core.name,
-            shards.join(", ")
-        )
-    })
+    replicas(core).filter(lags).map(|replica| replica.shard).collect()
 }
 
 #[cfg(test)]
@@ -121,12 +133,8 @@ mod tests {
             cores,
             ..Seen::default()
         });
-        let problem = lagging(&core(2, Some(1), 41), &targets).expect("it lags");
-        assert!(
-            problem.starts_with("core-2: its replicas of shards 101"),
-            "{problem}"
-        );
-        assert!(lagging(&core(2, None, 42), &targets).is_some());
-        assert_eq!(lagging(&core(2, Some(1), 42), &targets), None);
+        assert_eq!(lagging(&core(2, Some(1), 41), &targets), [ShardId(101)]);
+        assert_eq!(lagging(&core(2, None, 42), &targets), [ShardId(101)]);
+        assert_eq!(lagging(&core(2, Some(1), 42), &targets), []);
     }
 }
