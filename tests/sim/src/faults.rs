@@ -1,7 +1,6 @@
 //! Fault injection: the seed schedules each fault and its recovery.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -9,9 +8,9 @@ use rand::seq::IndexedRandom;
 
 use crate::history::{Host as Where, What};
 use crate::net::{Far, HostId, Us};
-use crate::rng;
 use crate::simulation::Simulation;
 use crate::stale::{self, StaleDisks};
+use crate::{grey, rng};
 
 /// The time between the starts of two consecutive faults.
 const PAUSE: std::ops::RangeInclusive<Us> = 150_000..=1_100_000;
@@ -26,6 +25,8 @@ const ROUGH: std::ops::RangeInclusive<Us> = 200_000..=2_000_000;
 const DISK: std::ops::RangeInclusive<Us> = 300_000..=2_000_000;
 /// The extra fsync latency of a slow disk, in milliseconds.
 const SLOW_MS: std::ops::RangeInclusive<u64> = 20..=700;
+/// How long a disk hangs. The range includes the time after which its node gives up its leaderships.
+const HUNG: std::ops::RangeInclusive<Us> = 500_000..=4_000_000;
 /// The offset of a wall clock after a jump, in milliseconds. The range includes offsets that make a leader step down, which it does
 /// when its clock is more than half a second ahead of the majority's.
 const JUMP_MS: std::ops::RangeInclusive<i64> = -2_000..=2_000;
@@ -176,9 +177,11 @@ impl Faults {
             0..22 => self.crash_core(simulation),
             22..28 => self.crash_several(simulation),
             28..42 => self.crash_edge(simulation),
-            42..60 => self.part(simulation),
+            42..55 => self.part(simulation),
+            55..60 => self.cut_one_path(simulation),
             60..70 => self.rough(simulation),
-            70..80 => self.slow_disk(simulation),
+            70..77 => self.slow_disk(simulation, SLOW_MS, DISK),
+            77..80 => self.slow_disk(simulation, grey::HUNG_MS..=grey::HUNG_MS, HUNG),
             80..86 => self.full_disk(simulation),
             86..90 => self.jump(simulation),
             90..92 => self.leap(simulation),
@@ -282,6 +285,15 @@ impl Faults {
         self.later(simulation, APART, End::Heal);
     }
 
+    /// A partial partition: one core node loses its path to another one or to an edge.
+    fn cut_one_path(&mut self, simulation: &mut Simulation) {
+        let nodes = simulation.cores.len() + simulation.edges.len();
+        let core = self.random.random_range(0..simulation.cores.len());
+        let other = (core + self.random.random_range(1..nodes)) % nodes;
+        grey::cut(simulation, &mut self.random, core, &[other]);
+        self.later(simulation, APART, End::Heal);
+    }
+
     fn rough(&mut self, simulation: &mut Simulation) {
         let lost = self.random.random_range(20_000..=300_000);
         let held_up = self.random.random_range(0..=300_000);
@@ -289,12 +301,15 @@ impl Faults {
         self.later(simulation, ROUGH, End::Calm);
     }
 
-    fn slow_disk(&mut self, simulation: &mut Simulation) {
+    fn slow_disk(
+        &mut self,
+        simulation: &mut Simulation,
+        ms: std::ops::RangeInclusive<u64>,
+        lasts: std::ops::RangeInclusive<Us>,
+    ) {
         let place = self.random.random_range(0..simulation.cores.len());
-        let ms = self.random.random_range(SLOW_MS);
-        simulation.cores[place].disk.set_slow(Duration::from_millis(ms));
-        simulation.record(Where::Core(simulation.cores[place].id), What::DiskSlow { ms });
-        self.later(simulation, DISK, End::Quick(place));
+        grey::slow_disk(simulation, place, self.random.random_range(ms));
+        self.later(simulation, lasts, End::Quick(place));
     }
 
     fn full_disk(&mut self, simulation: &mut Simulation) {
@@ -347,10 +362,7 @@ impl Faults {
                 simulation.record(Where::World, What::Heal);
             }
             End::Calm => simulation.calm(),
-            End::Quick(place) => {
-                simulation.cores[place].disk.set_slow(Duration::ZERO);
-                simulation.record(Where::Core(simulation.cores[place].id), What::DiskSlow { ms: 0 });
-            }
+            End::Quick(place) => grey::slow_disk(simulation, place, 0),
             End::ClockBack(place) => simulation.cores[place].host.leap(0),
             End::Room(place) => {
                 simulation.cores[place].disk.set_full(false);

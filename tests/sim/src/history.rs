@@ -559,6 +559,10 @@ pub enum What {
     DiskSlow {
         ms: u64,
     },
+    /// From now until the faults end, a healthy quorum is connected. Service must resume within this time.
+    HealthyQuorum {
+        recovery_ms: u64,
+    },
     /// A signal was handed to the application.
     Heard {
         /// The operation that its body identifies, if any.

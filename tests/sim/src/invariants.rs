@@ -42,6 +42,7 @@ mod one_leader;
 mod one_order;
 mod originals;
 mod pages;
+mod progress;
 mod qualities_shown;
 mod quotes_told;
 mod refusals;
@@ -150,6 +151,7 @@ pub const ALL: &[Invariant] = &[
     invariant("one_order", "SE-5.1-M7", one_order::check),
     invariant("originals", "QT-5.5-M4", originals::check),
     invariant("pages", "SY-6.4-M1", pages::check),
+    invariant("progress", "RQ-4.1-M3", progress::check),
     invariant("qualities_shown", "QU-5.4-M4", qualities_shown::check),
     invariant("quotes_told", "QT-5.5-M3", quotes_told::check),
     invariant("refusals", "GR-4.2-M5", refusals::check),

@@ -21,6 +21,7 @@ pub mod dumps;
 pub mod entropy;
 pub mod exchange;
 pub mod faults;
+mod grey;
 pub mod history;
 pub mod host;
 pub mod hunt;

@@ -13,6 +13,7 @@ use crate::cluster::{CORES, Core, EDGES, Edge, core_address};
 use crate::dumps::Dump;
 use crate::exchange::{self, Exchange, Step};
 use crate::faults::Faults;
+use crate::grey::{self, GreyFault};
 use crate::history::{Client, Host as Where, Phase, What};
 use crate::host::Host;
 use crate::net::{Conditions, Network, Us};
@@ -81,7 +82,12 @@ pub struct Outcome {
 impl Simulation {
     /// Creates all hosts of a seed. They start out down.
     pub fn new(seed: u64) -> Self {
-        Self::with_hosts(seed, CORES, world::clients().collect())
+        let mut simulation = Self::with_hosts(seed, CORES, world::clients().collect());
+        if grey::applies_to(seed) {
+            simulation.everyday.far = None;
+            simulation.net.set(|net| net.far = None);
+        }
+        simulation
     }
 
     /// Creates the hosts of a scenario, which start out down: `nodes` core nodes at the newest cluster version, the edges, and a device
@@ -152,18 +158,30 @@ impl Simulation {
         for place in 0..self.devices.len() {
             self.start_device(place);
         }
-        self.inject_faults(levels::due(self.seed, SAFETY).map(|after| self.now + after));
+        let rise = levels::due(self.seed, SAFETY).map(|after| self.now + after);
+        if grey::applies_to(self.seed) {
+            let mut fault = GreyFault::new(self.seed, self.now);
+            self.run_under(rise, &mut |simulation| fault.due(simulation));
+            GreyFault::stop(&mut self);
+        } else {
+            self.inject_faults(rise);
+        }
         self.converge();
         self.flush();
         self.finish()
     }
 
-    /// Runs under faults for [`SAFETY`], and starts raising the cluster version at `rise`.
-    fn inject_faults(&mut self, mut rise: Option<Us>) {
+    fn inject_faults(&mut self, rise: Option<Us>) {
         let mut faults = Faults::new(self.seed, self.now);
+        self.run_under(rise, &mut |simulation| faults.due(simulation));
+        faults.stop(self);
+    }
+
+    /// Runs under faults for [`SAFETY`], and starts raising the cluster version at `rise`.
+    fn run_under(&mut self, mut rise: Option<Us>, faults: &mut dyn FnMut(&mut Self)) {
         let until = self.now + SAFETY;
         while self.now < until {
-            faults.due(self);
+            faults(self);
             if rise.is_some_and(|at| at <= self.now) {
                 rise = None;
                 self.raise_level();
@@ -171,7 +189,6 @@ impl Simulation {
             }
             self.window();
         }
-        faults.stop(self);
     }
 
     /// Runs under the seed's faults on the seed's network, and then makes the network perfect.

@@ -18,6 +18,7 @@ use crate::requests::GroupRequests;
 use crate::simulation::{Simulation, WINDOW};
 use crate::{quotes, runner, setup, workload, world};
 
+mod grey;
 mod leadership;
 mod replication;
 mod rules;
@@ -26,9 +27,11 @@ type Script = fn(&mut Drill) -> Result<()>;
 
 const ALL: &[(&str, Script)] = &[
     ("clock_leap", replication::clock_leap),
+    ("deaf_leader", grey::deaf_leader),
     ("deposed_leader", replication::deposed_leader),
     ("emptied_disk", replication::emptied_disk),
     ("failed_transfer", leadership::failed_transfer),
+    ("hung_leader", grey::hung_leader),
     ("kick_in_flight", rules::kick_in_flight),
     ("late_fence", rules::late_fence),
     ("lost_access", rules::lost_access),
@@ -40,6 +43,7 @@ const ALL: &[(&str, Script)] = &[
     ("restarted_replica", replication::restarted_replica),
     ("retry_after_removal", rules::retry_after_removal),
     ("rights", rules::rights),
+    ("slow_election", grey::slow_election),
     ("unread_counts", rules::unread_counts),
 ];
 
@@ -223,8 +227,6 @@ impl Drill {
 
     /// Sets the time that a node's disk takes for a sync.
     fn slow_disk(&self, place: usize, ms: u64) {
-        self.cores[place]
-            .disk
-            .set_slow(std::time::Duration::from_millis(ms));
+        crate::grey::slow_disk(self, place, ms);
     }
 }

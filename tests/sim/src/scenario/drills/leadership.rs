@@ -17,7 +17,7 @@ use crate::{cluster, token};
 const RESTARTS: usize = 4;
 
 /// A lease and an election timeout, after which a follower campaigns, and a margin for the election.
-const FAILOVER: Us = 1_600 * MS;
+pub(super) const FAILOVER: Us = 1_600 * MS;
 
 /// Less than a lease, and less than an election timeout.
 const TRANSFER: Us = 300 * MS;
@@ -26,7 +26,6 @@ const TRANSFER: Us = 300 * MS;
 /// not miss a write of the new one.
 pub(super) fn restarted_follower(drill: &mut Drill) -> Result<()> {
     let [old, follower, candidate] = NODES;
-    let old_id = drill.cores[old].id;
     for round in 0..RESTARTS {
         drill.transfer(META_SHARD, old)?;
         drill.run_for(200 * MS);
@@ -36,29 +35,36 @@ pub(super) fn restarted_follower(drill: &mut Drill) -> Result<()> {
         drill.restart_core(follower);
         let operator = drill.env.back_end.clone();
         drill.call(async move { operator.reconnect().await })?;
-        let successor = |cores: &[_]| cluster::leader(cores, META_SHARD).filter(|id| *id != old_id);
-        drill.run_until(WINDOW, &mut |stage| successor(&stage.cores).is_some())?;
-        let new_id = successor(&drill.cores).context("no new leader")?;
-
-        let (operator, app) = (drill.env.back_end.clone(), AppId::new(&format!("app{round}"))?);
-        let (apps, keys) = (vec![app.clone()], vec![token::key()]);
-        let write: Request = MetaRequest::PutApp { app, keys }.into();
-        let written = drill.call(async move { operator.ask_node(new_id, &write).await })?;
-        written.context("the new leader refuses a write")?;
-        let (operator, read) = (
-            drill.env.back_end.clone(),
-            Request::Meta(MetaRequest::Apps(AppsRequest::TokenKeys { apps })),
-        );
-        let read = drill.spawn(async move { operator.ask_node(old_id, &read).await });
-        // Without a lease, the read waits until the old leader learns of the new one.
-        drill.run_for(50 * MS);
-        drill.heal();
-        let is_stale =
-            matches!(drill.join(read)?, Some(Reply::Apps(AppsReply::TokenKeys(keys))) if keys == [None]);
-        drill.env.check("lease reads", !is_stale, || {
-            format!("node {old_id} misses an app that node {new_id} has created")
-        });
+        check_lease_read(drill, old, round)?;
     }
+    Ok(())
+}
+
+/// Waits for a successor of the meta shard's leader, writes there, and checks a lease read at the old leader. Ends all cuts.
+pub(super) fn check_lease_read(drill: &mut Drill, old: usize, round: usize) -> Result<()> {
+    let old_id = drill.cores[old].id;
+    let successor = |cores: &[_]| cluster::leader(cores, META_SHARD).filter(|id| *id != old_id);
+    drill.run_until(WINDOW, &mut |stage| successor(&stage.cores).is_some())?;
+    let new_id = successor(&drill.cores).context("no new leader")?;
+
+    let (operator, app) = (drill.env.back_end.clone(), AppId::new(&format!("app{round}"))?);
+    let (apps, keys) = (vec![app.clone()], vec![token::key()]);
+    let write: Request = MetaRequest::PutApp { app, keys }.into();
+    let written = drill.call(async move { operator.ask_node(new_id, &write).await })?;
+    written.context("the new leader refuses a write")?;
+    let (operator, read) = (
+        drill.env.back_end.clone(),
+        Request::Meta(MetaRequest::Apps(AppsRequest::TokenKeys { apps })),
+    );
+    let read = drill.spawn(async move { operator.ask_node(old_id, &read).await });
+    // Without a lease, the read waits until the old leader learns of the new one.
+    drill.run_for(50 * MS);
+    drill.heal();
+    let is_stale =
+        matches!(drill.join(read)?, Some(Reply::Apps(AppsReply::TokenKeys(keys))) if keys == [None]);
+    drill.env.check("lease reads", !is_stale, || {
+        format!("node {old_id} misses an app that node {new_id} has created")
+    });
     Ok(())
 }
 

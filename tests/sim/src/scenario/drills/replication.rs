@@ -20,7 +20,7 @@ pub(super) fn deposed_leader(drill: &mut Drill) -> Result<()> {
     drill.send(OWNER)?;
     drill.cut(old, new);
     // The owner's edge reaches only the new leader, and the member's only the old one.
-    for (edge, core) in [(0, old), (1, new)] {
+    for (edge, core) in [(0, old), (1, new), (1, bystander)] {
         let (edge, core) = (drill.edges[edge].host.id, drill.cores[core].host.id);
         drill.net.set(|net| net.separate(&[edge], &[core]));
     }

@@ -1,0 +1,72 @@
+//! Liveness: while a healthy quorum is connected, and once the time for its recovery has passed, no send runs into its client's deadline.
+
+use throng_protocol::code::{Class, Code};
+
+use super::Violation;
+use crate::cluster::REQUEST_DEADLINE;
+use crate::history::{Answer, Host, What};
+use crate::run::{Asked, Run};
+
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
+    let events = run.history.events();
+    let recovered_us = events.iter().find_map(|event| match event.what {
+        What::HealthyQuorum { recovery_ms } => Some(event.at_us + 1_000 * recovery_ms),
+        _ => None,
+    });
+    let Some(recovered_us) = recovered_us else {
+        return Ok(());
+    };
+    // A client that restarts, disconnects or stops reading delays its sends itself.
+    let is_own_fault = |send: &Asked| {
+        let span = send.at_us.saturating_sub(REQUEST_DEADLINE.as_micros() as u64)..=send.answered_us();
+        events.iter().any(|event| {
+            event.host == Host::Client(send.client)
+                && span.contains(&event.at_us)
+                && matches!(
+                    event.what,
+                    What::Crash | What::DroppedConnection | What::Frozen { .. }
+                )
+        })
+    };
+    for (.., send) in run.all_sends() {
+        let has_failed = matches!(send.answer(), Some(Answer::Refused { code, .. })
+            if Code::from_number(*code).is_none_or(|code| code.class() == Class::Retryable));
+        if has_failed
+            && send.at_us >= recovered_us
+            && send.answered_us() < run.liveness_us
+            && !is_own_fault(send)
+        {
+            let text = format!(
+                "{} got no ack for {:?}, although a healthy quorum was connected",
+                send.client, send.op
+            );
+            return Err(Violation::at(send.answer_event(), text));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::story::{D1, Story, UNAVAILABLE};
+    use super::*;
+
+    #[test]
+    fn a_send_may_fail_only_during_the_recovery_or_by_its_clients_fault() {
+        for (after_us, own_fault, holds) in [
+            (0, None, true),
+            (9_000, None, false),
+            (9_000, Some(What::DroppedConnection), true),
+        ] {
+            let mut story = Story::new();
+            story.event(Host::World, What::HealthyQuorum { recovery_ms: 9 });
+            story.wait(after_us);
+            let op = story.send(D1, 1);
+            own_fault
+                .into_iter()
+                .for_each(|what| story.event(Host::Client(D1), what));
+            story.refused(D1, op, UNAVAILABLE, true);
+            assert_eq!(story.check_with(check).is_ok(), holds);
+        }
+    }
+}
