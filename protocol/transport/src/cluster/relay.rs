@@ -166,3 +166,79 @@ async fn copy(mut from: Box<dyn RecvHalf>, mut to: Box<dyn SendHalf>) {
     }
     pending().await
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use throng_protocol::ids::EdgeId;
+
+    use super::*;
+    use crate::cluster::{AcceptError, ClusterTls, LaneReadError};
+    use crate::dev_ca::DevCa;
+
+    const EDGE: PeerId = PeerId::Edge(EdgeId(7));
+
+    fn endpoints<const N: usize>(peers: [PeerId; N]) -> [ClusterEndpoint; N] {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        peers.map(|peer| {
+            let files = ca.node(peer, "dev").unwrap();
+            let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
+            ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap()
+        })
+    }
+
+    async fn accept(node: &ClusterEndpoint) -> Result<ClusterConnection, AcceptError> {
+        node.accept().await.unwrap().finish(Duration::from_secs(20)).await
+    }
+
+    #[tokio::test]
+    async fn a_relay_passes_on_frames_and_the_ends_of_lanes_and_connections() {
+        let [edge, relay, target] = endpoints([EDGE, PeerId::Core(NodeId(1)), PeerId::Core(NodeId(2))]);
+        let addr = relay.local_addr().unwrap();
+        let own = relay.connect(target.local_addr().unwrap(), target.me());
+        let (own, _accepted) = join(own, accept(&target)).await;
+        tokio::spawn(async move {
+            let hop = accept(&relay).await.unwrap();
+            let (_, writer, reader) = hop.accept_lane().await.unwrap();
+            relay.relay(&hop, (writer, reader), |_| Ok(own.unwrap())).await;
+        });
+        let (near, far) = join(edge.connect_via(addr, NodeId(1), NodeId(2)), accept(&target)).await;
+        let (near, far) = (near.unwrap(), far.unwrap());
+        assert_eq!((near.peer(), near.via()), (target.me(), Some(NodeId(1))));
+        assert_eq!((far.peer(), far.via()), (EDGE, Some(NodeId(1))));
+
+        let (mut writer, mut reader) = near.open_lane(3).await.unwrap();
+        let frame = Bytes::from(vec![1; 2 * READ_BYTES_MAX]);
+        writer.write_one(frame.clone()).await.unwrap();
+        writer.finish();
+        let (kind, mut far_writer, mut far_reader) = far.accept_lane().await.unwrap();
+        assert_eq!((kind, far_reader.next().await), (3, Ok(Some(frame))));
+        assert_eq!(far_reader.next().await, Ok(None));
+        far_writer.reset(5);
+        assert_eq!(
+            reader.next().await,
+            Err(LaneReadError::Stream(ReadError::Reset(5)))
+        );
+
+        let (writer, _reader) = near.open_lane(3).await.unwrap();
+        far.accept_lane().await.unwrap().2.stop(6);
+        assert_eq!(writer.stopped().await, Ok(Some(6)));
+        far.close(8, "stopping");
+        assert!(matches!(near.closed().await, LinkClosed::Peer { code: 8, .. }));
+    }
+
+    #[tokio::test]
+    async fn only_a_core_node_can_vouch_for_an_edge() {
+        let [edge, admin, target] = endpoints([EDGE, PeerId::Admin, PeerId::Core(NodeId(2))]);
+        for peer in [edge, admin] {
+            let vouch = async {
+                let link = peer.authenticate(target.local_addr().unwrap(), target.me()).await;
+                announce(&*link.unwrap(), 8).await
+            };
+            let (_lane, accepted) = join(vouch, accept(&target)).await;
+            let refusal = AcceptError::Hello(format!("the first lane is of kind {RELAY_LANE}"));
+            assert_eq!(accepted.unwrap_err(), refusal);
+        }
+    }
+}
