@@ -103,7 +103,11 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     {
         metrics.storage.observe_backup(completed_ms);
     }
-    let gauges: Vec<_> = cluster.replicas().map(|replica| replica.gauges()).collect();
+    metrics.storage.observe_delay(cluster.disk_delay());
+    let replicas = cluster
+        .replicas()
+        .inspect(|replica| metrics.observe_elections(replica));
+    let gauges: Vec<_> = replicas.map(|replica| replica.gauges()).collect();
     metrics.observe(&gauges);
     metrics.observe_store(cluster.shards.store().metrics());
     metrics.observe_certificates(&certificates.lifetimes());

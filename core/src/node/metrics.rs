@@ -25,7 +25,7 @@ use throng_transport::{Lifetime, PathStats};
 
 use crate::counters::{Counters, Labels};
 use crate::node::readiness::Readiness;
-use crate::shard::replica::ReplicaGauges;
+use crate::shard::replica::{Replica, ReplicaGauges};
 use storage::StorageMetrics;
 use traffic::TrafficMetrics;
 use webhooks::WebhookMetrics;
@@ -69,6 +69,10 @@ metrics! {
         applied_index: Family<Labels, Gauge> = "applied_index",
         /// Last log index that was purged into a snapshot, by shard.
         purged_index: Family<Labels, Gauge> = "purged_index",
+        /// Elections in which this node's replica was a candidate, by shard.
+        elections: Family<Labels, Counter> = "elections",
+        /// Those of its elections that it did not win, by shard.
+        failed_elections: Family<Labels, Counter> = "failed_elections",
     }
 }
 
@@ -132,11 +136,28 @@ impl Metrics {
         before.difference(&running).for_each(|shard| self.forget(*shard));
     }
 
+    /// Copies a replica's counters of elections.
+    pub fn observe_elections(&self, replica: &Replica) {
+        let labels = vec![("shard".to_owned(), replica.shard().to_string())];
+        let counts = replica.handle().elections();
+        for (family, count) in [
+            (&self.elections, counts.started),
+            (&self.failed_elections, counts.failed),
+        ] {
+            family
+                .get_or_create(&labels)
+                .inner()
+                .store(count, Ordering::Relaxed);
+        }
+    }
+
     /// Removes the series of a replica that no longer runs, which would otherwise look stuck.
     fn forget(&self, shard: ShardId) {
         let labels = vec![("shard".to_owned(), shard.to_string())];
         self.applied_index.remove(&labels);
         self.purged_index.remove(&labels);
+        self.elections.remove(&labels);
+        self.failed_elections.remove(&labels);
     }
 
     /// Copies the counters of the store.

@@ -18,6 +18,8 @@ pub(crate) struct LinkStats {
     pub node: NodeId,
     /// Whether the node has answered lately.
     pub reached: bool,
+    /// The node that relays the connection; `None` if it is direct.
+    pub via: Option<NodeId>,
     /// Combined for all connections to it.
     pub path: PathStats,
 }
@@ -28,6 +30,8 @@ metrics! {
     pub(super) struct CoreNodes {
         /// Whether a core node is reachable from this edge: 1 or 0.
         reached: Family<Labels, Gauge> = "core_reached",
+        /// 1 while this edge reaches a core node only via another one; no series otherwise.
+        relayed: Family<Labels, Gauge> = "core_relayed",
         /// Round-trip time to a reachable core node.
         round_trip: Family<Labels, Gauge<f64, AtomicU64>> = "core_round_trip_seconds",
         /// Bytes of datagrams sent to a core node.
@@ -52,8 +56,13 @@ impl CoreNodes {
             self.received.remove(labels);
         }
         *exported = current;
+        self.relayed.clear();
         for link in links {
             let labels = labels_of(link);
+            if let Some(via) = link.via.filter(|_| link.reached) {
+                let via = vec![("via".to_owned(), format!("core-{via}"))];
+                self.relayed.get_or_create(&[labels.clone(), via].concat()).set(1);
+            }
             self.reached.get_or_create(&labels).set(link.reached.into());
             match link.path.round_trip.filter(|_| link.reached) {
                 Some(round_trip) => {
@@ -91,6 +100,7 @@ mod tests {
         let mut link = LinkStats {
             node: NodeId(3),
             reached: true,
+            via: Some(NodeId(1)),
             path: PathStats {
                 round_trip: Some(Duration::from_millis(180)),
                 bytes_sent: 700,
@@ -102,6 +112,7 @@ mod tests {
         let text = render(&registry).unwrap();
         for line in [
             "throng_gateway_core_reached{core=\"core-3\"} 1\n",
+            "throng_gateway_core_relayed{core=\"core-3\",via=\"core-1\"} 1\n",
             "throng_gateway_core_round_trip_seconds{core=\"core-3\"} 0.18\n",
             "throng_gateway_core_sent_bytes_total{core=\"core-3\"} 700\n",
             "throng_gateway_core_received_bytes_total{core=\"core-3\"} 900\n",
@@ -117,6 +128,7 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("core_round_trip_seconds{"), "{text}");
+        assert!(!text.contains("core_relayed{"), "{text}");
 
         link.node = NodeId(4);
         metrics.observe_core_nodes(&[link]);

@@ -11,6 +11,7 @@ impl Upstream {
         let stats = |node| LinkStats {
             node,
             reached: self.is_reached(node) && self.via(node).is_none(),
+            via: self.via(node),
             path: self.pool.path(PeerId::Core(node)).unwrap_or_default(),
         };
         self.all_nodes().into_iter().map(stats).collect()

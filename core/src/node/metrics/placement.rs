@@ -1,4 +1,4 @@
-//! The gauges of the [model](crate::safety): which nodes and zones may fail, drains, moves and erasures.
+//! The gauges of the [model](crate::safety): which nodes and zones may fail, cut paths, drains, moves and erasures.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +18,12 @@ pub(in crate::node) struct PlacementMetrics(pub Arc<Cluster>);
 
 fn gauge(value: u64) -> ConstGauge {
     ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX))
+}
+
+fn reached(cluster: &Cluster) -> BTreeMap<String, u64> {
+    let unreachable = cluster.unreachable_peers();
+    let series = |node| (format!("core-{node}"), u64::from(!unreachable.contains(&node)));
+    cluster.others().into_iter().map(series).collect()
 }
 
 impl Collector for PlacementMetrics {
@@ -41,7 +47,13 @@ impl Collector for PlacementMetrics {
             .move_seconds
             .iter()
             .filter(|(shard, _)| model.report.placement.moving.contains_key(shard));
-        let families: [(_, _, _, BTreeMap<String, u64>); 3] = [
+        let families: [(_, _, _, BTreeMap<String, u64>); 4] = [
+            (
+                "throng_core_peer_reached",
+                "Whether the node heartbeats of another core node arrive: 1 or 0",
+                "peer",
+                reached(cluster),
+            ),
             (
                 "throng_core_node_may_fail",
                 "Whether all shards of a core node keep their quorum without it and the drained nodes: 1 or 0",

@@ -1,7 +1,8 @@
-//! Storage metrics: the size of the store, free disk space, and the time of the last backup.
+//! Storage metrics: the size of the store, free disk space, the disk's delay, and the time of the last backup.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -10,6 +11,8 @@ use throng_transport::metrics::metrics;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+
+use crate::shard::disk_monitor::DiskDelay;
 
 /// How long a scrape waits for the disk before it reports the previous sizes. `throng ctl status` waits for twice as long.
 const DISK_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -25,6 +28,12 @@ metrics! {
         disk_free: Gauge = "disk_free_bytes",
         /// Size of the store's file system.
         disk_size: Gauge = "disk_size_bytes",
+        /// Whether the disk hangs, so that this node counts as failed: 1 or 0.
+        is_stalled: Gauge = "disk_stalled",
+        /// Age of the oldest unfinished fsync or checkpoint; 0 if there is none.
+        sync_age: Gauge<f64, AtomicU64> = "disk_sync_age_seconds",
+        /// Latency of the most recent fsyncs.
+        sync_latency: Gauge<f64, AtomicU64> = "disk_sync_latency_seconds",
         /// When the last backup of any node of the cluster was completed, in Unix seconds; 0 if none was recorded.
         last_backup: Gauge = "last_backup_timestamp_seconds",
         /// Held during a measurement, so that a hung disk blocks only one thread.
@@ -79,7 +88,26 @@ impl StorageMetrics {
         Ok(())
     }
 
+    pub fn observe_delay(&self, delay: DiskDelay) {
+        self.is_stalled.set(delay.is_stalled.into());
+        self.sync_age.set(delay.running.as_secs_f64());
+        self.sync_latency.set(delay.recent.as_secs_f64());
+    }
+
     pub fn observe_backup(&self, completed_ms: u64) {
         set(&self.last_backup, completed_ms / 1_000);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scrape_neither_waits_for_a_hung_measurement_nor_starts_another() {
+        let metrics = StorageMetrics::default();
+        let _hung = metrics.measuring.lock().await;
+        metrics.observe_disk(std::env::temp_dir()).await;
+        assert_eq!(metrics.disk_size.get(), 0);
     }
 }
