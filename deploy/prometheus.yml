@@ -45,7 +45,16 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} do not advance"
-          description: "Stop no other core node of these shards. Run throng ctl status, and check this node's disk and network."
+          description: "Run throng ctl status, and check this node's disk and network. If its disk hangs, restart or replace this node. Stop no other core node of these shards."
+      - alert: ThrongDiskStalled
+        expr: |-
+          throng_core_disk_stalled == 1
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: "the disk of {{ $labels.instance }} hangs"
+          description: "Repair the disk, or restart or replace this node, and stop no other core node. If several nodes are affected, check the storage that they share."
       - alert: ThrongNodeHalted
         expr: |-
           throng_core_halted == 1
@@ -130,6 +139,54 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.core }}"
           description: "If no edge reaches {{ $labels.core }}, start or replace it. If only this edge is affected, fix the network between the two."
+      - alert: ThrongEdgeRelayed
+        expr: |-
+          max by (job, instance, core) (throng_gateway_core_relayed) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has no direct path to {{ $labels.core }}"
+          description: "Service continues through another core node. Repair the network between the two, for UDP in both directions, and check the address that the edge has for that node."
+      # A peer that is down exports no `throng_core_info`.
+      - alert: ThrongCoreNodesCut
+        expr: |-
+          throng_core_peer_reached == 0
+          and on (job, peer) label_replace(throng_core_info, "peer", "$1", "core", "(.+)")
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} receives nothing from {{ $labels.peer }}, although both run"
+          description: "Repair the network between them, for UDP in both directions. Until then, stop no core node that throng ctl status does not clear."
+      - alert: ThrongPacketLoss
+        expr: |-
+          rate(throng_peer_lost_packets_total[1m]) / rate(throng_peer_sent_packets_total[1m]) > 0.05
+          and rate(throng_peer_lost_packets_total[1m]) > 0.5
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the packets from {{ $labels.instance }} to {{ $labels.peer }} are lost"
+          description: "Check that link for faults and congestion, and the receiver for UDP drops. A restart does not help."
+      - alert: ThrongUdpDrops
+        expr: |-
+          rate(throng_udp_dropped_datagrams_total[1m]) > 10
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the kernel drops {{ $value | humanize }} UDP datagrams per second that {{ $labels.instance }} does not read in time"
+          description: "Set the sysctl net.core.rmem_max to at least 4194304 before the process's next start, and add CPU or edges. Do not restart it during a peak."
+      - alert: ThrongEventLoopLagging
+        expr: |-
+          rate(throng_event_loop_lag_seconds_sum[5m]) / rate(throng_event_loop_lag_seconds_count[5m]) > 0.2
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the tasks of {{ $labels.instance }} run {{ $value | humanizeDuration }} late"
+          description: "Compare throng_process_cpu_seconds_total with the CPU that the process may use. Raise its limit, remove other load from the machine, or add nodes."
       - alert: ThrongDiskNearlyFull
         expr: |-
           throng_core_disk_free_bytes / throng_core_disk_size_bytes < 0.1
@@ -175,6 +232,24 @@ groups:
         annotations:
           summary: "fsync latency on {{ $labels.instance }} is {{ $value }} s"
           description: "Check for other load on the disk, and replace it if there is none. Every ack waits for fsync on a quorum."
+      - alert: ThrongDiskDelaysElections
+        expr: |-
+          throng_core_disk_sync_latency_seconds >= 0.3 unless throng_core_disk_stalled == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}, which delays elections and failover"
+          description: "Remove other load from the disk, or replace it. Every vote waits for an fsync, so stop no other core node meanwhile."
+      - alert: ThrongElectionsFailing
+        expr: |-
+          sum by (job, instance) (increase(throng_core_failed_elections_total[2m]) >= 3)
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps losing elections"
+          description: "Run throng ctl status. Check the fsync latency of the core nodes and the network between them. Restarts only cause more elections."
       - alert: ThrongClockWrong
         expr: |-
           abs(throng_core_clock_ahead_seconds) > 0.1
@@ -228,7 +303,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the attempts to send at {{ $labels.job }} fail or take over 1 s"
-          description: "Run throng ctl status. If it shows no overload or outage, check fsync latency on the core nodes, and leader placement with throng ctl leaders."
+          description: "Run throng ctl status. If it shows no cause, throng ctl why names the slow stage of recent messages. Also check leader placement with throng ctl leaders."
       - alert: ThrongChannelLate
         expr: |-
           max by (job, instance) (throng_gateway_busy_channel_delay_seconds{stage="fanout"}) > 1
@@ -324,6 +399,33 @@ groups:
         annotations:
           summary: "the webhook {{ $labels.webhook }} of {{ $labels.app }} is {{ $value | humanizeDuration }} behind"
           description: "Run throng ctl events status for that app: it shows the last error. Undelivered events expire after events.retention_seconds, 72 hours by default."
+      - alert: ThrongHookFailing
+        expr: |-
+          max by (job, app) (throng_core_hook_failing) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the pre-send hook of the app {{ $labels.app }} is failing"
+          description: "Its on_failure now passes messages unreviewed or rejects them. Repair the app's receiver; the Server API shows the hook's last_error."
+      - alert: ThrongFileStoreFailing
+        expr: |-
+          max by (job) (throng_core_file_store_failing) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the file store of {{ $labels.job }} is failing"
+          description: "Uploads cannot be completed; text messages are unaffected. Test the store with throng ctl files verify, and repair it or the network to it."
+      - alert: ThrongSearchEngineFailing
+        expr: |-
+          max by (job) (throng_core_search_engine_failing) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the search engine of {{ $labels.job }} is failing"
+          description: "Searches fail or miss messages; sends are unaffected. Fix the error that throng ctl search shows. The indexes then catch up by themselves."
       - alert: ThrongSearchesFailing
         expr: |-
           sum by (job) (rate(throng_core_searches_total{outcome=~"partial|failed"}[5m]))

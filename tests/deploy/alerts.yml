@@ -33,3 +33,25 @@ tests:
       - expr: sum by (job) (ALERTS{alertname="ThrongAcksSlow",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{job="failing"}', value: 1}, {labels: '{job="older"}', value: 1}]
+  - name: a node that is down is no cut, and the elections of one failover or a burst of loss raise no alert
+    interval: 15s
+    input_series:
+      - {series: 'throng_core_info{job="a",instance="c2",core="core-2"}', values: 1x40}
+      - {series: 'throng_core_peer_reached{job="a",instance="cut",peer="core-2"}', values: 0x40}
+      - {series: 'throng_core_peer_reached{job="a",instance="down",peer="core-3"}', values: 0x40}
+      - {series: 'throng_core_failed_elections_total{instance="failing",shard="1"}', values: 0+1x40}
+      - {series: 'throng_core_failed_elections_total{instance="failover",shard="1"}', values: 0x12 9x28}
+      - {series: 'throng_peer_sent_packets_total{instance="lossy"}', values: 0+1000x40}
+      - {series: 'throng_peer_lost_packets_total{instance="lossy"}', values: 0+100x40}
+      - {series: 'throng_peer_sent_packets_total{instance="burst"}', values: 0+1000x40}
+      - {series: 'throng_peer_lost_packets_total{instance="burst"}', values: 0x16 900x24}
+      - {series: 'throng_event_loop_lag_seconds_sum{instance="starved"}', values: 0+15x40}
+      - {series: 'throng_event_loop_lag_seconds_count{instance="starved"}', values: 0+30x40}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[15m]))
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="ThrongCoreNodesCut",instance="cut"}', value: 1}
+          - {labels: '{alertname="ThrongElectionsFailing",instance="failing"}', value: 1}
+          - {labels: '{alertname="ThrongPacketLoss",instance="lossy"}', value: 1}
+          - {labels: '{alertname="ThrongEventLoopLagging",instance="starved"}', value: 1}

@@ -12,12 +12,16 @@ const GAUGES: &[&str] = &[
     "throng_core_clock_ahead_seconds",
     "throng_core_disk_free_bytes",
     "throng_core_disk_size_bytes",
+    "throng_core_disk_stalled",
+    "throng_core_disk_sync_age_seconds",
+    "throng_core_disk_sync_latency_seconds",
     "throng_core_erasure_oldest_age_seconds",
     "throng_core_erasures_unfinished",
     "throng_core_failed_shards",
     "throng_core_feed_followers",
     "throng_core_feed_lanes",
     "throng_core_file_deletions_overdue",
+    "throng_core_file_store_failing",
     "throng_core_halted",
     "throng_core_inbox_journal_shards",
     "throng_core_inbox_lag_seconds",
@@ -27,6 +31,7 @@ const GAUGES: &[&str] = &[
     "throng_core_node_draining",
     "throng_core_node_may_fail",
     "throng_core_online_users",
+    "throng_core_peer_reached",
     "throng_core_peer_round_trip_seconds",
     "throng_core_presence_lanes",
     "throng_core_purged_index",
@@ -34,6 +39,7 @@ const GAUGES: &[&str] = &[
     "throng_core_rate_limit_buckets",
     "throng_core_ready",
     "throng_core_recently_shed_requests",
+    "throng_core_search_engine_failing",
     "throng_core_search_index_bytes",
     "throng_core_search_lag_seconds",
     "throng_core_search_pending_entries",
@@ -70,6 +76,9 @@ const GAUGES: &[&str] = &[
     "throng_gateway_unreached_shards",
     "throng_gateway_worker_connections",
     "throng_level",
+    "throng_peer_packet_loss_ratio",
+    "throng_process_resident_memory_bytes",
+    "throng_udp_recently_dropped_datagrams",
 ];
 
 /// Gauges that exist only while a channel has traffic.
@@ -95,6 +104,9 @@ const PUSH_GAUGES: &[&str] = &[
 
 /// The gauges of a core node that delivers a webhook.
 const WEBHOOK_GAUGES: &[&str] = &["throng_core_webhook_failures", "throng_core_webhook_lag_seconds"];
+
+/// Gauges that exist only after a failure.
+const FAILURE_GAUGES: &[&str] = &["throng_core_hook_failing", "throng_gateway_core_relayed"];
 
 /// Counters and histograms that the pages in docs/operate/ name, and on which alerts may depend.
 const DOCUMENTED: &[&str] = &[
@@ -220,7 +232,7 @@ fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
                 "is a counter, and its samples do not end with _total",
             ),
             "gauge" => must(
-                [GAUGES, PUSH_GAUGES, BUSY_GAUGES, WEBHOOK_GAUGES]
+                [GAUGES, PUSH_GAUGES, BUSY_GAUGES, WEBHOOK_GAUGES, FAILURE_GAUGES]
                     .concat()
                     .contains(&&**name),
                 "is a gauge, but is not listed as one that may fall",
@@ -301,6 +313,10 @@ pub fn check_all(system: &[Process]) {
     samples.extend(["throng_core_zone_may_fail", "throng_core_shard_move_age_seconds"].map(String::from));
     // These have series only under overload; `GAUGES` requires their declarations.
     samples.extend(["core", "gateway"].map(|process| format!("throng_{process}_recently_shed_requests")));
+    // These have series only once a request has waited; protocol/transport/src/overload.rs checks them.
+    samples.extend(["core", "gateway"].map(|process| format!("throng_{process}_queue_wait_seconds_bucket")));
+    // `throng-cluster grey` provokes these failures.
+    samples.extend(FAILURE_GAUGES.iter().map(|name| (*name).to_owned()));
     // This counter appears only under a flood of requests; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
