@@ -164,7 +164,8 @@ impl Hooks {
         let (id, app, now) = (review.id, review.app.clone(), Instant::now());
         let ended = {
             let mut calls = self.calls.lock();
-            if let Some(verdict) = calls.verdicts.read(id, now) {
+            if let Some((verdict, took)) = calls.verdicts.read(id, now) {
+                work::stages::mark_reviewed(Duration::ZERO, took);
                 return Ok(verdict);
             }
             if let Some(ended) = calls.pending.get(&id) {
@@ -186,30 +187,33 @@ impl Hooks {
                 // The task holds no part of the node, so a shutdown need not wait for it.
                 tokio::spawn(async move {
                     let Some(ticket) = hook.turn(&review).await else {
-                        return hooks.finish(&review, None);
+                        return hooks.finish(&review, None, now);
                     };
                     let result = hook.call(&*client, &review, ticket).await;
                     let result = result.and_then(|verdict| validate(verdict, &review, limits));
                     counters.count_hook(result_label(&result));
                     counters.record_call(&review.app, result.is_ok());
-                    hooks.finish(&review, hook.settle(&review, ticket, result));
+                    hooks.finish(&review, hook.settle(&review, ticket, result), now);
                 });
                 calls.pending.entry(id).or_default().clone()
             }
         };
         let waited = work::external(timeout_at(deadline, ended.cancelled())).await;
         let verdict = self.calls.lock().verdicts.read(id, Instant::now());
-        verdict.ok_or_else(|| match waited {
+        let verdict = verdict.inspect(|(_, took)| work::stages::mark_reviewed(now.elapsed(), *took));
+        verdict.map(|(verdict, _)| verdict).ok_or_else(|| match waited {
             Ok(()) => hook.overloaded(&app, counters),
             Err(_) => refused(Code::UnderReview, "the message is under review"),
         })
     }
 
-    fn finish(&self, review: &Review, verdict: Option<Verdict>) {
+    fn finish(&self, review: &Review, verdict: Option<Verdict>, began: Instant) {
         let mut calls = self.calls.lock();
         calls.slots.release(&review.app, &review.group, size(review));
         if let Some(verdict) = verdict {
-            calls.verdicts.insert(review.id, verdict, Instant::now());
+            calls
+                .verdicts
+                .insert(review.id, verdict, began.elapsed(), Instant::now());
         }
         if let Some(ended) = calls.pending.remove(&review.id) {
             ended.cancel();

@@ -22,16 +22,16 @@ struct Rank {
     expires: Instant,
 }
 
-/// The verdicts by the id of their review.
+/// The verdicts by the id of their review, each with the time that the review took.
 #[derive(Debug, Default)]
 pub(super) struct Verdicts {
-    entries: BTreeMap<u128, (Verdict, Rank)>,
+    entries: BTreeMap<u128, (Verdict, Duration, Rank)>,
     order: BTreeSet<(Rank, u128)>,
     bytes: usize,
 }
 
 impl Verdicts {
-    pub fn insert(&mut self, id: u128, verdict: Verdict, now: Instant) {
+    pub fn insert(&mut self, id: u128, verdict: Verdict, took: Duration, now: Instant) {
         self.remove(id);
         let rank = Rank {
             is_unread: true,
@@ -39,7 +39,7 @@ impl Verdicts {
         };
         self.bytes += size(&verdict);
         self.order.insert((rank, id));
-        self.entries.insert(id, (verdict, rank));
+        self.entries.insert(id, (verdict, took, rank));
         while let Some(&(rank, id)) = self.order.first()
             && (self.bytes > BYTES_MAX || rank.expires <= now)
         {
@@ -47,16 +47,19 @@ impl Verdicts {
         }
     }
 
-    pub fn read(&mut self, id: u128, now: Instant) -> Option<Verdict> {
-        let (verdict, rank) = self.entries.get_mut(&id).filter(|(_, rank)| now < rank.expires)?;
+    pub fn read(&mut self, id: u128, now: Instant) -> Option<(Verdict, Duration)> {
+        let (verdict, took, rank) = self
+            .entries
+            .get_mut(&id)
+            .filter(|(.., rank)| now < rank.expires)?;
         self.order.remove(&(*rank, id));
         rank.is_unread = false;
         self.order.insert((*rank, id));
-        Some(verdict.clone())
+        Some((verdict.clone(), *took))
     }
 
     fn remove(&mut self, id: u128) {
-        if let Some((verdict, rank)) = self.entries.remove(&id) {
+        if let Some((verdict, _, rank)) = self.entries.remove(&id) {
             self.order.remove(&(rank, id));
             self.bytes -= size(&verdict);
         }
@@ -79,17 +82,17 @@ mod tests {
     #[test]
     fn an_unread_verdict_outlasts_a_flood_of_read_ones_until_it_expires() {
         let (mut verdicts, now) = (Verdicts::default(), Instant::now());
-        verdicts.insert(0, Verdict::Allow, now);
+        verdicts.insert(0, Verdict::Allow, Duration::ZERO, now);
         let large = Verdict::Rewrite {
             body: vec![0_u8; BYTES_MAX / 8].into(),
             push_text: String::new(),
         };
         for id in 1..20 {
-            verdicts.insert(id, large.clone(), now);
+            verdicts.insert(id, large.clone(), Duration::ZERO, now);
             assert!(verdicts.read(id, now).is_some() && verdicts.bytes <= BYTES_MAX);
         }
         assert!(verdicts.read(1, now).is_none());
-        assert_eq!(verdicts.read(0, now), Some(Verdict::Allow));
+        assert_eq!(verdicts.read(0, now), Some((Verdict::Allow, Duration::ZERO)));
         assert_eq!(verdicts.read(0, now + VERDICT_TTL), None);
     }
 }
