@@ -58,6 +58,7 @@ pub(crate) mod recovery;
 mod reports;
 mod search;
 mod signal;
+mod slow_log;
 mod threads;
 mod typing;
 mod unread;

@@ -5,12 +5,12 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
 use throng_state::command::{ChangeMessage, MessageCommand};
+use tokio::time::Instant;
 
-use super::Context;
-use super::admission::Submission;
 use super::authorization::writer;
 use super::blocks::submit;
 use super::message::{inboxes, redact_refusal};
+use super::{Context, slow_log};
 use crate::refusal::{refused, unexpected};
 
 /// Appends a change to the channel's log. The change's size limits, the grant's seal and age, the rate limits and the moderation policy
@@ -23,7 +23,7 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         .said
         .check()
         .map_err(|error| refused(error.code(), error.to_string()))?;
-    let now = ctx.cluster.now_ms();
+    let (received, now) = (Instant::now(), ctx.cluster.now_ms());
     let claims = writer(ctx, append.by, now)?;
     let mut change = append.change;
     if let Change::Modify {
@@ -43,10 +43,8 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         target: append.target,
         change,
     });
-    let changed = match submit(ctx, peer, &replica, command)? {
-        Submission::Unlimited(command) => replica.commit(command).await,
-        Submission::Limited(committing) => committing.await,
-    };
+    let submission = submit(ctx, peer, &replica, command)?;
+    let changed = slow_log::commit(ctx, &replica, submission, channel, received, now).await;
     match changed.map_err(|refusal| redact_refusal(&replica, refusal, channel, target, sender))? {
         StateReply::Changed {
             epoch,

@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, GroupLimits, Refusal, Request};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
+use throng_transport::work::stages::Recorder;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
@@ -37,6 +38,7 @@ pub(crate) struct Context {
     pub counter_pacing: tokio::sync::Mutex<()>,
     pub uploads: super::recovery::Uploads,
     pub files: super::files::Files,
+    pub slow_log: Recorder,
     pub searches: super::search::Admission,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,

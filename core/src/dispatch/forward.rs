@@ -13,7 +13,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Context, outage};
+use super::{Context, outage, slow_log};
 use crate::cluster::peers::PeerError;
 use crate::dispatch;
 use crate::limits::{
@@ -118,7 +118,8 @@ pub(super) fn shard_for(ctx: &Context, spec: Spec<'_>) -> Result<ShardId, Refusa
 }
 
 async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Request) -> Answer {
-    let deadline = Instant::now() + caller.timeout(request);
+    let began = Instant::now();
+    let deadline = began + caller.timeout(request);
     let mut hint = ctx.cluster.known_leader(shard);
     let (mut turn, mut pause) = (0, CALL_RETRY_PAUSE);
     let mut last = Refusal::NotLeader { leader: None };
@@ -132,7 +133,8 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
             continue;
         };
         turn += 1;
-        let is_rushed = may_have_run && Instant::now() + CALL_CONCLUSIVE_WAIT > deadline;
+        let attempted = Instant::now();
+        let is_rushed = may_have_run && attempted + CALL_CONCLUSIVE_WAIT > deadline;
         let attempt = timeout_at(
             deadline,
             attempt(ctx, caller, shard, node, request, &mut may_have_run),
@@ -143,21 +145,16 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
             Err(_) => Err(timed_out(ctx, node)),
         };
         match answer {
-            // A conflict promises that nothing was written.
-            Ok(Reply::Import(ImportReply::Conflict(_))) if may_have_run => {
-                let text = "the channel's head has moved, possibly by an earlier attempt of this request";
-                return Err(refused(Code::Unavailable, text));
+            Ok(reply @ Reply::Appended { .. }) => {
+                slow_log::record_ack(ctx, request, &reply, began..attempted);
+                return Ok(reply);
             }
-            Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
                 // Follow the first redirects at once. Pause before later ones, which may form a loop, and if there is no redirect.
                 hint = leader.filter(|leader| *leader != node);
                 if hint.is_none() || turn > 2 {
                     sleep(CALL_RETRY_PAUSE).await;
                 }
-            }
-            Err(Refusal::Overloaded { text, .. }) if may_have_run => {
-                return Err(refused(Code::Unavailable, text));
             }
             Err(Refusal::Code { code, text }) => {
                 may_have_run |= code != Code::Overloaded;
@@ -172,22 +169,26 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                     pause = CALL_OVERLOAD_PAUSE_MAX.min(2 * pause);
                 }
             }
-            // `rate_limited` promises that the request had no effect.
-            Err(Refusal::RateLimited(limited)) if may_have_run => {
-                let text = format!("an earlier attempt may have been executed, and now {limited}");
-                return Err(refused(Code::Unavailable, text));
-            }
-            Err(
-                other @ (Refusal::GrantStale
-                | Refusal::NoAccess
-                | Refusal::RateLimited(_)
-                | Refusal::Overloaded { .. }),
-            ) => {
-                return Err(other);
-            }
+            other => return conclude(other, may_have_run),
         }
     }
     Err(last)
+}
+
+/// Turns an answer which promises that the request had no effect into `unavailable`, if an earlier attempt may have had one.
+fn conclude(answer: Answer, may_have_run: bool) -> Answer {
+    let text = match answer {
+        _ if !may_have_run => return answer,
+        Ok(Reply::Import(ImportReply::Conflict(_))) => {
+            "the channel's head has moved, possibly by an earlier attempt of this request".to_owned()
+        }
+        Err(Refusal::Overloaded { text, .. }) => text,
+        Err(Refusal::RateLimited(limited)) => {
+            format!("an earlier attempt may have been executed, and now {limited}")
+        }
+        _ => return answer,
+    };
+    Err(refused(Code::Unavailable, text))
 }
 
 /// The next node to try without a redirect. During a move, or with a stale map, the leader may be none of the map's voters; it then

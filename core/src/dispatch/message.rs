@@ -20,7 +20,7 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 use super::admission::Submission;
 use super::authorization::{claims, read_refusal, writer};
 use super::blocks::submit;
-use super::{Context, files, threads};
+use super::{Context, files, slow_log, threads};
 use crate::limits::OUTBOX_BATCH;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -50,11 +50,9 @@ pub(super) fn append(
             channel,
             sender,
             referenced,
+            proposed_ms,
         } = appending?;
-        let stored = match submission {
-            Submission::Unlimited(command) => replica.commit(command).await,
-            Submission::Limited(committing) => committing.await,
-        };
+        let stored = slow_log::commit(ctx, &replica, submission, channel, received, proposed_ms).await;
         let stored = stored.map_err(|refusal| {
             let redact = |refusal, at: Position| redact_refusal(&replica, refusal, channel, at.seq, sender);
             referenced.into_iter().flatten().fold(refusal, redact)
@@ -93,6 +91,7 @@ struct Appending<'a> {
     sender: UserNumber,
     /// The quoted message, if it is in the same channel, and the root of a reply.
     referenced: [Option<Position>; 2],
+    proposed_ms: u64,
 }
 
 fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Result<Appending<'_>, Refusal> {
@@ -139,6 +138,7 @@ fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Resul
         channel,
         sender,
         referenced,
+        proposed_ms: now,
     })
 }
 

@@ -3,7 +3,7 @@
 use throng_protocol::cluster::{Answer, NodeRequest, Reply};
 
 use super::Context;
-use super::{digest, leaders, message, meta, upgrade};
+use super::{digest, leaders, message, meta, slow_log, upgrade};
 use crate::cluster::membership;
 
 pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
@@ -32,8 +32,8 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
         NodeRequest::GrantLifetime => Ok(Reply::GrantLifetime {
             seconds: ctx.cluster.settings().borrow().grant_lifetime_seconds,
         }),
-        NodeRequest::SlowLog => Ok(Reply::SlowLog(Box::default())),
-        NodeRequest::ChannelNames { .. } => Ok(Reply::ChannelNames(Vec::new())),
+        NodeRequest::SlowLog => Ok(slow_log::read(ctx)),
+        NodeRequest::ChannelNames { channels } => Ok(slow_log::channel_names(ctx, &channels)),
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),
         NodeRequest::Upgrade(request) => upgrade::execute(ctx, request).await,

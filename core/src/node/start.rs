@@ -140,6 +140,7 @@ fn shard_context(
 
 fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
     Context {
+        slow_log: Default::default(),
         started: Instant::now(),
         backups: TaskTracker::new(),
         attempts: Attempts::default(),

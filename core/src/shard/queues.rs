@@ -64,8 +64,12 @@ impl Queues {
             flow.clone()
                 .inspect(|_| self.was_full.store(true, Ordering::Relaxed))
         };
-        let turn = self.commits.enter(cost, wait_max(), contended).await;
-        turn.map_err(|reason| self.shed(Queue::Commit(self.shard), flow.as_ref(), reason))
+        let (queue, waits) = (Queue::Commit(self.shard), &self.counters.overloads);
+        let turn = waits
+            .timed(queue, self.commits.enter(cost, wait_max(), contended))
+            .await;
+        work::stages::mark_proposed();
+        turn.map_err(|reason| self.shed(queue, flow.as_ref(), reason))
     }
 
     /// Whether a proposal that has its turn may wait for a larger batch. Large ones may not: a few of them would hold the commit
@@ -95,8 +99,11 @@ impl Queues {
     pub async fn read_turn(&self, flow: impl FnOnce() -> Option<Flow>) -> Result<Permit<'_>, Refusal> {
         let mut queued = None;
         let contended = || flow().inspect(|flow| queued = Some(flow.clone()));
-        let turn = self.reads.enter(1, wait_max(), contended).await;
-        let turn = turn.map_err(|reason| self.shed(Queue::History(self.shard), queued.as_ref(), reason))?;
+        let (queue, waits) = (Queue::History(self.shard), &self.counters.overloads);
+        let turn = waits
+            .timed(queue, self.reads.enter(1, wait_max(), contended))
+            .await;
+        let turn = turn.map_err(|reason| self.shed(queue, queued.as_ref(), reason))?;
         // A read is synchronous. Without this, the reads that one quorum round releases would wait in the runtime's FIFO queue
         // instead of this one, ahead of other apps' reads and commits.
         tokio::task::yield_now().await;
