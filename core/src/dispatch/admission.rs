@@ -31,7 +31,7 @@ use crate::shard::replica::{Encoded, Replica};
 
 /// A message or change on its way to the log.
 pub(super) enum Submission<'a> {
-    /// No limit applies, and it needs no review.
+    /// No limit applies, it needs no review, and the shard commits quickly.
     Unlimited(Encoded),
     /// Checks, admits and commits it. Boxed to keep the future of an unlimited message small.
     Limited(BoxFuture<'a, Result<StateReply, Refusal>>),
@@ -50,7 +50,8 @@ pub(super) fn submit<'a>(
     let needs_review = matches!(peer, PeerId::Edge(_)) && writes::needs_review(ctx, &command);
     let (limits, command) = (&ctx.cluster.rate_limits, Command::Message(command));
     if let Some((demand, _)) = describe(&command) {
-        if needs_review || limits.applies(&demand) {
+        // A slow commit outlasts its caller, whose retry must then be answered from the applied state.
+        if needs_review || limits.applies(&demand) || replica.handle().commits_slowly() {
             let review_by = needs_review.then(|| review_by.unwrap_or_else(moderation::deadline));
             let limited = admit_and_commit(ctx, Arc::clone(replica), command, review_by);
             return Ok(Submission::Limited(limited.boxed()));
