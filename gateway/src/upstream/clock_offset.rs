@@ -19,14 +19,14 @@ use crate::limits::{CORE_CLOCK_FIRST, CORE_CLOCK_INTERVAL, LEADER_POLL_TIMEOUT};
 impl Upstream {
     /// Measures the clock offset periodically, until dropped.
     pub async fn keep_time(&self, clock: Clock) {
-        let mut pause = CORE_CLOCK_FIRST;
+        let (mut pause, mut known_ms) = (CORE_CLOCK_FIRST, None);
         loop {
             let nodes = self.all_nodes();
-            let asked = nodes.iter().map(|node| self.ahead_of(clock, *node));
+            let asked = nodes.iter().map(|node| self.ahead_of(clock, *node, known_ms));
             let ahead = join_all(asked).await.into_iter().flatten().collect();
             if let Some(ahead_ms) = of_majority(nodes.len(), ahead) {
                 self.core_ahead_ms.store(ahead_ms, Ordering::Relaxed);
-                pause = CORE_CLOCK_INTERVAL;
+                (pause, known_ms) = (CORE_CLOCK_INTERVAL, Some(ahead_ms));
             }
             sleep(pause).await;
         }
@@ -38,7 +38,7 @@ impl Upstream {
     }
 
     /// Milliseconds by which one node's clock is ahead; `None` if the query fails.
-    async fn ahead_of(&self, clock: Clock, node: NodeId) -> Option<i64> {
+    async fn ahead_of(&self, clock: Clock, node: NodeId, known_ms: Option<i64>) -> Option<i64> {
         let (asked_ms, asked) = (clock.resampled().now_ms(), Instant::now());
         let Ok(Reply::Clock(theirs_ms)) = self
             .ask(
@@ -51,8 +51,19 @@ impl Upstream {
             return None;
         };
         let round_trip_ms = u64::try_from(asked.elapsed().as_millis()).ok()?;
-        Some(steady::ahead_by(asked_ms, round_trip_ms, theirs_ms).saturating_neg())
+        let measured_ms = steady::ahead_by(asked_ms, round_trip_ms, theirs_ms).saturating_neg();
+        Some(updated(known_ms, measured_ms, round_trip_ms))
     }
+}
+
+/// Moves an offset only as far as a measurement proves it wrong. A queue in one direction falsifies the measurement by up to half its
+/// round trip, and would otherwise hide half its own delay from the delivery latency.
+fn updated(known_ms: Option<i64>, measured_ms: i64, round_trip_ms: u64) -> i64 {
+    let error_ms = round_trip_ms / 2;
+    known_ms.unwrap_or(measured_ms).clamp(
+        measured_ms.saturating_sub_unsigned(error_ms),
+        measured_ms.saturating_add_unsigned(error_ms),
+    )
 }
 
 /// The median of the offsets; `None` unless a majority of `nodes` has answered.
@@ -65,6 +76,13 @@ fn of_majority(nodes: usize, mut ahead: Vec<i64>) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_one_way_delay_leaves_the_offset_and_a_clock_step_moves_it() {
+        assert_eq!(updated(None, 40, 100), 40);
+        assert_eq!(updated(Some(0), -500, 1_002), 0);
+        assert_eq!(updated(Some(0), -500, 2), -499);
+    }
 
     #[test]
     fn one_wrong_clock_of_three_is_ignored() {
