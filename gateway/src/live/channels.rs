@@ -16,7 +16,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_fanout::RingLimits;
 use throng_protocol::cluster::ChannelInfo;
+use throng_protocol::cluster::slow_log::Snapshot;
 use throng_protocol::ids::ChannelNumber;
+use throng_transport::work::stages::Recorder;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -47,6 +49,7 @@ pub(crate) struct Channels {
     lanes: Lanes,
     metrics: Metrics,
     overload: Arc<Overload>,
+    pub slow_log: Arc<Recorder>,
     /// Bounds the concurrent polls of channel heads.
     heads: Semaphore,
     /// Bounds the concurrent reads of delivery policies.
@@ -78,6 +81,7 @@ impl Channels {
             history,
             metrics,
             overload: Arc::default(),
+            slow_log: Arc::default(),
             heads: Semaphore::new(HEAD_READS_MAX),
             policy_reads: Semaphore::new(POLICY_READS_MAX),
             stop: CancellationToken::new(),
@@ -153,6 +157,13 @@ impl Channels {
         self.metrics
             .unacked_max
             .set(i64::try_from(unacked).unwrap_or(i64::MAX));
+    }
+
+    /// The slow sends and deliveries of this edge.
+    pub fn slow_messages(&self) -> Snapshot {
+        let now_ms = self.clock.resampled().now_ms();
+        self.slow_log
+            .snapshot(now_ms.saturating_add_signed(self.upstream.core_ahead_ms()))
     }
 
     /// Empties all hot rings, because the log's entries were rewritten. Subscribers that lag catch up from pages.

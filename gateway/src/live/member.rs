@@ -8,6 +8,8 @@ use throng_fanout::{Seat, Signal};
 use throng_protocol::ids::{ChannelId, ChannelNumber, DeviceId, GroupId, Position, Seq};
 use throng_protocol::limits::SUBSCRIPTIONS_MAX;
 use throng_protocol::rate_limit::Limited;
+use throng_transport::work::stages::RetryTimer;
+use tokio::time::Instant;
 
 use super::Live;
 use super::channels::{Channel, Receiver};
@@ -68,6 +70,7 @@ pub(crate) struct Member {
     /// The client's pending list updates and other notifications.
     pub watch: Arc<Watch>,
     pub inbox: LiveInbox,
+    pub retry_timer: Mutex<RetryTimer>,
     /// Allocated by the first refusal.
     retries: Mutex<Option<Box<Retries>>>,
     live: Arc<Live>,
@@ -109,6 +112,7 @@ impl Member {
             egress: egress(me.clone()),
             watch: live.lists.watch(),
             inbox: LiveInbox::default(),
+            retry_timer: Mutex::new(RetryTimer::new(Instant::now())),
             retries: Mutex::default(),
             live,
             slot,

@@ -12,6 +12,7 @@ use throng_protocol::message::Message;
 use throng_protocol::model::{Change, ReactionAction};
 use throng_protocol::rate_limit::{Kind, Limited};
 use throng_protocol::session::server::ServerRequest;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Answer, Carried, Requests};
@@ -118,6 +119,7 @@ impl Requests {
             limited.kind,
             LimitOutcome::Cached,
         );
+        self.member.retry_timer.lock().on_limited(Instant::now());
         Err(Refused::cached(limited))
     }
 
@@ -148,6 +150,7 @@ impl Admitted {
             ..
         }) = &result
         {
+            member.retry_timer.lock().on_limited(Instant::now());
             let Attempt { group, channel, .. } = &self.attempt;
             let is_public = |channel| member.is_public(group, channel);
             let is_public = channel.as_ref().is_some_and(is_public);

@@ -4,13 +4,15 @@
 
 use std::sync::Arc;
 
+use throng_protocol::cluster::slow_log::{Record, Span};
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Append, By, ChannelInfo, Reply, ShardRequest};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{ChannelId, GroupId, Seq};
 use throng_protocol::message::{self, Ack, Message};
 use throng_protocol::model::KeptQualities;
-use tokio::time::Instant;
+use throng_transport::work::stages::Acked;
+use tokio::time::{Duration, Instant};
 
 use super::{Answer, Requests, carry_out};
 use crate::cache::directory::{Granted, KnownChannel};
@@ -25,6 +27,8 @@ carry_out! {
 impl Requests {
     async fn send(&self, send: message::Send) -> Result<Answer, Refused> {
         let came = Instant::now();
+        let retried =
+            (self.member.retry_timer.lock()).on_attempt(came, self.clock.now_ms(), send.first_attempt_ms);
         let (mut qualities, unquotable) = match send.qualities.is_some() || send.thread.is_some() {
             // Boxed to keep the future of a plain send small.
             true => Box::pin(self.resolved(&send))
@@ -32,13 +36,7 @@ impl Requests {
                 .inspect_err(|refused| self.context.metrics.send_refused(refused))?,
             false => (None, None),
         };
-        if send.silent || !send.push_text.is_empty() {
-            let options = qualities.get_or_insert_default();
-            (options.push_text, options.silent) = (send.push_text.clone(), send.silent);
-        }
-        if !send.attachments.is_empty() {
-            qualities.get_or_insert_default().attachments = send.attachments.clone();
-        }
+        add_options(&send, &mut qualities);
         let asked = self
             .ask(&send.group, &send.channel, |info, grant| {
                 let append = Append {
@@ -70,7 +68,13 @@ impl Requests {
                 ts,
                 repeat,
             } => {
-                self.context.metrics.ack.observe(came.elapsed());
+                let acked = Acked {
+                    retries: retried.time,
+                    attempt: came.elapsed(),
+                    ts,
+                    repeat,
+                };
+                self.record_ack(&info, seq, acked, retried.is_excused);
                 Ok(Message::Ack(Ack {
                     request: send.request,
                     channel: info.number,
@@ -83,6 +87,19 @@ impl Requests {
                 .into())
             }
             other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// Records a send's latency, which counts from its first attempt unless the retries are excused.
+    fn record_ack(&self, info: &ChannelInfo, seq: Seq, acked: Acked, is_excused: bool) {
+        let retries = if is_excused { Duration::ZERO } else { acked.retries };
+        self.context
+            .metrics
+            .ack
+            .observe(retries.saturating_add(acked.attempt));
+        if let Some(span) = acked.span(|| self.core_now_ms()) {
+            let record = Record::new(info, seq, acked.ts, Span::Send(span));
+            self.context.live.channels.slow_log.push(record);
         }
     }
 
@@ -168,5 +185,16 @@ impl Requests {
             }
             Err(refused) => Err(refused),
         }
+    }
+}
+
+/// Adds the options that need no lookup.
+fn add_options(send: &message::Send, qualities: &mut Option<Box<KeptQualities>>) {
+    if send.silent || !send.push_text.is_empty() {
+        let options = qualities.get_or_insert_default();
+        (options.push_text, options.silent) = (send.push_text.clone(), send.silent);
+    }
+    if !send.attachments.is_empty() {
+        qualities.get_or_insert_default().attachments = send.attachments.clone();
     }
 }

@@ -181,3 +181,24 @@ async fn an_edge_reports_its_region_and_its_link_to_each_core_node() {
     assert!(metric(&metrics, &of("sent_bytes_total", 1)) > 1_000.0);
     assert!(metric(&metrics, &of("received_bytes_total", 1)) > 1_000.0);
 }
+
+#[tokio::test]
+async fn ack_latency_and_the_slow_log_count_from_the_first_attempt_of_a_client_with_a_wrong_clock() {
+    const PAUSE: Duration = Duration::from_millis(400);
+    let edge = Edge::start().await;
+    let mut client = Client::open(&edge, "ann").await;
+    let first_attempt_ms = u64::MAX / 4;
+    client.send_again(CHANNEL, 1, "secret", first_attempt_ms).await;
+    sleep(PAUSE).await;
+    client.send_again(CHANNEL, 1, "secret", first_attempt_ms).await;
+    let seconds = metric(&edge.metrics().await, "throng_gateway_ack_seconds_sum");
+    assert!(
+        (0.9 * PAUSE.as_secs_f64()..3_600.0).contains(&seconds),
+        "{seconds}"
+    );
+    let log = edge.get("/slow-log").await;
+    assert!(log.contains("retries_ms"), "{log}");
+    for private in ["ann\"", "secret", group().as_str()] {
+        assert!(!log.contains(private), "{log}");
+    }
+}

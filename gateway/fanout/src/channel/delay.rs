@@ -5,6 +5,9 @@
 //!
 //! An entry's timestamp stands for its commit, and is converted to the edge's clock when the entry arrives.
 
+use std::collections::VecDeque;
+
+use throng_protocol::cluster::slow_log::{DeliverySpan, SLOW_MS};
 use throng_protocol::ids::{Position, Seq, Ts};
 use throng_protocol::session::client::ACK_DELAY_MS;
 
@@ -23,6 +26,12 @@ const ACK_OVERDUE_MS: u64 = 2 * ACK_DELAY_MS;
 
 /// The size of the index of arrivals, which outlasts the ring. It keeps a day of arrivals to within a third of their age.
 const ARRIVALS_MAX: usize = 64;
+
+/// The number of arrivals that are timed separately until their fan-out ends. Later ones join the last.
+const BATCHES_MAX: usize = 32;
+
+/// An entry that is older than this on arrival was imported with its original time, and is not late.
+const LATE_MAX_MS: u64 = 3_600_000;
 
 /// A channel's delays in the last one to two periods. Each runs from the commit, and so includes the previous one.
 #[doc(hidden)]
@@ -55,6 +64,16 @@ struct Arrival {
     arrived_ms: u64,
 }
 
+/// Entries that arrived together.
+#[derive(Debug, Clone, Copy)]
+struct Batch {
+    seq: Seq,
+    first: Ts,
+    last: Ts,
+    committed_ms: u64,
+    arrived_ms: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Tracker {
     /// The ring's head at the last update.
@@ -63,6 +82,8 @@ pub(super) struct Tracker {
     unreleased_ms: Option<u64>,
     /// Ascending, and sparser with age.
     arrivals: Vec<Arrival>,
+    /// Those that some worker has yet to offer to all its subscribers, oldest first.
+    batches: VecDeque<Batch>,
     /// The number of the latest period, counted from time 0.
     period: u64,
     /// The latest period and the one before it.
@@ -101,6 +122,14 @@ impl Tracker {
         self.arrivals.push(arrival);
     }
 
+    fn begin(&mut self, batch: Batch) {
+        let is_full = self.batches.len() == BATCHES_MAX;
+        match self.batches.back_mut() {
+            Some(newest) if is_full => newest.last = batch.last,
+            _ => self.batches.push_back(batch),
+        }
+    }
+
     /// The newest indexed entry that arrived at least `age_ms` ago.
     fn arrived_before(&self, now_ms: u64, age_ms: u64) -> Seq {
         let is_old = |arrival: &&Arrival| now_ms.saturating_sub(arrival.arrived_ms) >= age_ms;
@@ -125,7 +154,17 @@ impl ChannelFanout {
             Some(seen) if seen.seq < head.seq => {
                 // A feed that restarts at a later head brings no timestamps, so the delay of the entries in between starts now.
                 let age = |ts: Option<Ts>| ts.map_or(0, |ts| core_ms.saturating_sub(ts.millis()));
-                let oldest_ms = age(open.ring.ts_after(seen.seq));
+                let (first, last) = (open.ring.ts_after(seen.seq), open.ring.newest(1).next());
+                let oldest_ms = age(first);
+                if let Some((first, last)) = first.zip(last).filter(|_| oldest_ms <= LATE_MAX_MS) {
+                    tracker.begin(Batch {
+                        seq: seen.seq.max(open.ring.base()).next(),
+                        first,
+                        last,
+                        committed_ms: now_ms.saturating_sub(oldest_ms),
+                        arrived_ms: now_ms,
+                    });
+                }
                 let period = tracker.current(now_ms);
                 period.entries = period.entries.saturating_add(head.seq.0 - seen.seq.0);
                 period.arrival_ms = period.arrival_ms.max(oldest_ms);
@@ -134,7 +173,7 @@ impl ChannelFanout {
                     .get_or_insert(now_ms.saturating_sub(oldest_ms));
                 tracker.index(Arrival {
                     seq: head.seq,
-                    committed_ms: now_ms.saturating_sub(age(open.ring.newest(1).next())),
+                    committed_ms: now_ms.saturating_sub(age(last)),
                     arrived_ms: now_ms,
                 });
             }
@@ -158,6 +197,31 @@ impl ChannelFanout {
             let period = self.delay.current(now_ms);
             period.fanout_ms = period.fanout_ms.max(now_ms.saturating_sub(committed_ms));
         }
+    }
+
+    /// The next batch that was slow and whose fan-out has just ended, with the position of its first entry. Call it until it
+    /// returns `None`, after [`Self::track_entries`] and [`Self::track_pass`].
+    #[doc(hidden)]
+    pub fn take_slow(&mut self, now_ms: u64) -> Option<(Seq, Ts, DeliverySpan)> {
+        let tracker = &mut self.delay;
+        while let Some(&batch) = tracker.batches.front() {
+            let mut unfinished = self.partitions.unfinished_passes().chain(tracker.unreleased_ms);
+            if unfinished.any(|oldest_ms| oldest_ms <= batch.committed_ms) {
+                break;
+            }
+            tracker.batches.pop_front();
+            let age =
+                |at_ms: u64| u32::try_from(at_ms.saturating_sub(batch.committed_ms)).unwrap_or(u32::MAX);
+            if age(now_ms) >= SLOW_MS {
+                let span = DeliverySpan {
+                    last: batch.last,
+                    arrived_ms: age(batch.arrived_ms),
+                    written_ms: age(now_ms),
+                };
+                return Some((batch.seq, batch.first, span));
+            }
+        }
+        None
     }
 
     /// The channel's current delays. It scans all subscribers.

@@ -18,6 +18,7 @@ use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts, UserNumber};
 use throng_protocol::message::SubscribeOptions;
+use throng_transport::work::stages::Recorder;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -130,6 +131,7 @@ pub(crate) struct Channel {
     history: Arc<HistoryCache>,
     metrics: Metrics,
     overload: Arc<Overload>,
+    slow_log: Arc<Recorder>,
     memory: Arc<Memory>,
     /// Wakes the timer of the delivery policy.
     timer: Notify,
@@ -176,6 +178,7 @@ impl Channel {
             history: Arc::clone(&channels.history),
             metrics: channels.metrics.clone(),
             overload: Arc::clone(&channels.overload),
+            slow_log: Arc::clone(&channels.slow_log),
             memory: Arc::clone(&channels.memory),
             timer: Notify::new(),
             inner: Mutex::new(inner),
@@ -329,7 +332,9 @@ impl Channel {
                 false => ControlFlow::Break(()),
             }
         });
-        fanout.track_pass(self.clock.now_ms(), worker);
+        let now_ms = self.clock.now_ms();
+        fanout.track_pass(now_ms, worker);
+        self.record_slow(fanout, now_ms);
         goes_on
     }
 
@@ -588,9 +593,7 @@ impl Channel {
         self.pace(inner);
         self.memory
             .resize_ring(&mut inner.ring_charge, inner.fanout.footprint());
-        inner
-            .fanout
-            .track_entries(self.clock.now_ms(), self.core_now_ms());
+        self.track_entries(&mut inner.fanout);
         let Inner {
             fanout,
             receivers,

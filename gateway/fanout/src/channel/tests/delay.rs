@@ -135,3 +135,23 @@ fn a_catch_up_is_late_only_for_entries_after_its_start_and_in_its_epoch() {
     settle(&mut fanout, START_MS + 22_000);
     assert_eq!(stages(&fanout, START_MS + 25_000), ([0; 3], 0));
 }
+
+#[test]
+fn a_slow_batch_is_reported_once_when_its_last_worker_has_finished() {
+    let mut fanout = channel(&[1, 2], SMALL);
+    let slow = |fanout: &mut ChannelFanout, now_ms| {
+        let spans = std::iter::from_fn(|| fanout.take_slow(now_ms));
+        Vec::from_iter(spans.map(|(seq, _, span)| (seq.0, span.arrived_ms, span.written_ms)))
+    };
+    for (after_ms, age_ms) in [(0, 20), (100, 10), (900, 0), (950, 3_700_000)] {
+        feed(&mut fanout, START_MS + after_ms, age_ms);
+    }
+    serve(&mut fanout, START_MS + 960, S1);
+    assert_eq!(slow(&mut fanout, START_MS + 960), []);
+    serve(&mut fanout, START_MS + 1_000, S2);
+    assert_eq!(
+        slow(&mut fanout, START_MS + 1_000),
+        [(1, 20, 1_020), (2, 10, 910)]
+    );
+    assert_eq!(slow(&mut fanout, START_MS + 9_000), []);
+}

@@ -1,6 +1,8 @@
 //! Measures delivery latency from the core to clients: one sample per message, regardless of the number of
 //! subscribers.
 
+use throng_fanout::ChannelFanout;
+use throng_protocol::cluster::slow_log::{Record, Span};
 use throng_protocol::ids::Ts;
 use tokio::time::Duration;
 
@@ -37,6 +39,21 @@ impl Channel {
     pub(super) fn core_now_ms(&self) -> u64 {
         let now_ms = self.clock.resampled().now_ms();
         now_ms.saturating_add_signed(self.upstream.core_ahead_ms())
+    }
+
+    /// Times the entries that have just arrived.
+    pub(super) fn track_entries(&self, fanout: &mut ChannelFanout) {
+        let now_ms = self.clock.now_ms();
+        fanout.track_entries(now_ms, self.core_now_ms());
+        self.record_slow(fanout, now_ms);
+    }
+
+    /// Adds the late entries whose fan-out has ended to the slow log.
+    pub(super) fn record_slow(&self, fanout: &mut ChannelFanout, now_ms: u64) {
+        while let Some((seq, ts, span)) = fanout.take_slow(now_ms) {
+            self.slow_log
+                .push(Record::new(&self.info, seq, ts, Span::Delivery(span)));
+        }
     }
 
     /// Records the delivery latency of entries that a worker has just written to its first clients.
