@@ -13,6 +13,7 @@ mod push;
 mod recovery;
 mod search;
 mod shards;
+mod slow_log;
 mod upgrade;
 
 use std::collections::HashSet;

@@ -1,4 +1,4 @@
-//! Queries `/readyz` and `/metrics` at a process's `observe` address.
+//! Queries `/readyz`, `/metrics` and `/slow-log` at a process's `observe` address.
 
 use std::time::Duration;
 
@@ -9,9 +9,11 @@ use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
+use throng_protocol::cluster::slow_log::Snapshot;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::NodeAnswer;
 use crate::about::About;
 use crate::host_port::HostPort;
 
@@ -98,6 +100,16 @@ impl Figures {
 pub async fn figures(observe: Option<&HostPort>) -> Option<Figures> {
     let (is_ok, metrics) = get(observe?, "/metrics").await?;
     is_ok.then(|| Figures::of(metrics))
+}
+
+/// Fetches an edge's slow log.
+#[doc(hidden)]
+pub async fn slow_log(observe: &HostPort) -> NodeAnswer<Snapshot> {
+    match get(observe, "/slow-log").await {
+        Some((true, body)) => serde_json::from_str(&body).map_or(NodeAnswer::Nothing, NodeAnswer::This),
+        Some((false, _)) => NodeAnswer::Older,
+        None => NodeAnswer::Nothing,
+    }
 }
 
 /// The value of a metric without labels.

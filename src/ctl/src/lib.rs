@@ -30,6 +30,7 @@ mod upgrade;
 mod user;
 mod verify;
 mod web_sockets;
+mod why;
 mod words;
 
 use clap::Subcommand;
@@ -46,6 +47,8 @@ pub enum CtlCommand {
     User(user::UserArgs),
     /// Show each edge's clients, history cache statistics and busiest channels
     Edge(edge::EdgeArgs),
+    /// Explain why a message was late, or list the slowest recent messages
+    Why(why::WhyArgs),
     /// Show or transfer shard leadership
     Leaders(leaders::LeadersArgs),
     /// List, add, replace, remove or drain core nodes
@@ -125,6 +128,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Status(args) => status::run(args).await,
         CtlCommand::User(args) => user::run(args).await,
         CtlCommand::Edge(args) => edge::run(args).await,
+        CtlCommand::Why(args) => why::run(args).await,
         CtlCommand::Leaders(args) => leaders::run(args).await,
         CtlCommand::Node(command) => node::run(command).await,
         CtlCommand::Shards(command) => shards::run(command).await,

@@ -15,6 +15,7 @@ use throng_output::tell;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId};
 
+pub(crate) use self::explain::parse_message;
 use super::api::escape_controls;
 use super::app::{AppArgs, Target};
 use super::user::unknown_user;
@@ -77,7 +78,7 @@ pub async fn run(command: PushCommand) -> Result<Exit, Failure> {
 }
 
 /// Replaces the generic remedy of a node's refusal, whose text ends with the name of its code.
-fn with_remedy(failure: Failure) -> Failure {
+pub(crate) fn with_remedy(failure: Failure) -> Failure {
     let has = |code: Code| failure.what.ends_with(&format!("({})", code.name()));
     let (exit, next) = if has(Code::NotSupported) && failure.what.contains("no [push] section") {
         (failure.exit, CONFIGURE)
@@ -101,7 +102,7 @@ fn with_remedy(failure: Failure) -> Failure {
     }
 }
 
-fn print(as_json: bool, result: &impl Serialize, text: &str) {
+pub(crate) fn print(as_json: bool, result: &impl Serialize, text: &str) {
     match as_json {
         true => tell::say(escape_controls(
             &serde_json::to_string(result).unwrap_or_default(),

@@ -21,7 +21,7 @@ pub struct ExplainArgs {
     #[arg(value_parser = |name: &str| UserId::new(name))]
     user: UserId,
     /// The message: its number as in `throng chat` and `throng export`, such as 42, or its id in the Server API, such as 1-42
-    #[arg(value_parser = message)]
+    #[arg(value_parser = parse_message)]
     message: (Option<Epoch>, Seq),
     /// The message's group
     #[arg(long, value_parser = |name: &str| GroupId::new(name))]
@@ -31,7 +31,7 @@ pub struct ExplainArgs {
     channel: ChannelId,
 }
 
-fn message(text: &str) -> Result<(Option<Epoch>, Seq), &'static str> {
+pub fn parse_message(text: &str) -> Result<(Option<Epoch>, Seq), &'static str> {
     let (epoch, seq) = text
         .split_once('-')
         .map_or((None, text), |(epoch, seq)| (Some(epoch), seq));
@@ -146,10 +146,10 @@ mod tests {
 
     #[test]
     fn a_message_is_a_number_or_an_id() {
-        assert_eq!(message("42"), Ok((None, Seq(42))));
-        assert_eq!(message("3-42"), Ok((Some(Epoch(3)), Seq(42))));
+        assert_eq!(parse_message("42"), Ok((None, Seq(42))));
+        assert_eq!(parse_message("3-42"), Ok((Some(Epoch(3)), Seq(42))));
         for wrong in ["", "0", "-1", "1-", "1-0", "1-2-3", "hall"] {
-            assert!(message(wrong).is_err(), "{wrong}");
+            assert!(parse_message(wrong).is_err(), "{wrong}");
         }
     }
 
