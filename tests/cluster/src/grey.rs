@@ -5,6 +5,7 @@ mod faults;
 mod recording;
 mod stage;
 mod symptoms;
+mod why;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -61,6 +62,8 @@ pub enum Case {
     HungStore,
     /// The search engine refuses every request
     SearchDown,
+    /// Each stage of a message is delayed in turn, and `ctl why` must name it
+    Why,
 }
 
 /// The parameters of a run.
@@ -163,6 +166,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 
 async fn run_case(case: Case, trial: &mut Trial<'_>) -> Result<()> {
     match case {
+        Case::Why => why::run(trial).await,
         Case::Failover => faults::failover(trial).await,
         Case::HungLeader
         | Case::HungCheckpoint

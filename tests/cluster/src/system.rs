@@ -316,7 +316,7 @@ impl System {
     }
 
     /// Adds the `observe` addresses to `cluster.json`, so that `throng ctl` reads the metrics too.
-    pub(crate) fn adopt_observed(&self) -> Result<()> {
+    pub fn adopt_observed(&self) -> Result<()> {
         let observed = self.observed().into_iter();
         let flags = Vec::from_iter(observed.map(|(name, address)| format!("--observe={name}={address}")));
         let edges = (1..=self.edges()).map(|id| self.addresses.edge(id)).collect();

@@ -235,7 +235,7 @@ fn variables(case: Case, url: &str) -> Vec<(&'static str, String)> {
 }
 
 /// Starts an HTTP server on loopback that takes `delay` for each request, and returns its URL. Its body is a hook's verdict.
-async fn mock(status: StatusCode, delay: Duration, tasks: &mut JoinSet<()>) -> Result<String> {
+pub(super) async fn mock(status: StatusCode, delay: Duration, tasks: &mut JoinSet<()>) -> Result<String> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let (url, workers) = (
         format!("http://{}", listener.local_addr()?),
