@@ -32,7 +32,6 @@ mod report;
 mod scale;
 mod search;
 mod storm;
-mod throttle;
 mod trace;
 mod unread;
 

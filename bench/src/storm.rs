@@ -15,6 +15,7 @@ use clap::{ValueEnum, value_parser};
 use futures_util::future::{select_all, try_join_all};
 use serde::Serialize;
 use throng_client::{Client, GroupId};
+use throng_cluster::throttle::{Accounting, Throttle};
 use throng_cluster::upgrade::released::Released;
 use throng_harness::poll;
 use throng_harness::process::Binary;
@@ -25,7 +26,6 @@ use self::rig::Rig;
 use crate::cluster::{LIFECYCLE_TIMEOUT, Program};
 use crate::fanout::load::throng::Factory;
 use crate::report::{Findings, Outcome};
-use crate::throttle::{Accounting, Throttle};
 
 /// 0.2.0, whose SDK redials every 300 ms.
 const BASELINE: &str = "23fac94";

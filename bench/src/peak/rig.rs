@@ -11,13 +11,13 @@ use anyhow::Result;
 use tempfile::TempDir;
 use throng_cluster::proxy::{Net, Party, Weather};
 use throng_cluster::status::Status;
+use throng_cluster::throttle::{Accounting, Throttle, Usage};
 use throng_harness::ctl::{Addresses, Ctl};
 use throng_harness::free_ports;
 use throng_harness::observe::{self, Metrics};
 use throng_harness::process::{Binary, Running, log_file};
 
 use super::{PeakArgs, Plan, Scenario};
-use crate::throttle::{Accounting, Throttle, Usage};
 
 /// Dropping it kills the processes.
 pub struct Rig {
