@@ -49,7 +49,8 @@ impl Upstream {
             }
             for via in self.in_order(&relays).into_iter().take(RELAYS_PER_ROUND) {
                 match self.try_relay(node, via).await {
-                    Ok(()) => return,
+                    // Poll at once, before the node's last report of its shards expires.
+                    Ok(()) => return drop(self.leads_of(node).await),
                     Err(reason) => tracing::debug!(%node, %via, reason, "no relay"),
                 }
             }
@@ -134,5 +135,97 @@ impl Upstream {
     fn switch(&self, node: NodeId, addr: SocketAddr, connection: ClusterConnection) {
         self.pool.replace(addr, connection);
         self.record_reply(node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+    use std::sync::Arc;
+
+    use futures_util::future::join;
+    use throng_protocol::cluster::{self, NEWEST_VERSION, Reply};
+    use throng_protocol::ids::{EdgeId, ShardId};
+    use throng_transport::cluster::RELAY_LANE;
+    use throng_transport::dev_ca::DevCa;
+    use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls, serve_rpc};
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::config::CoreAddress;
+    use crate::metrics::Metrics;
+
+    const RELAY: NodeId = NodeId(1);
+    const TARGET: NodeId = NodeId(2);
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// Runs a node that claims to lead `shard`, and relays to `target`.
+    async fn serve(node: Arc<ClusterEndpoint>, shard: ShardId, target: Option<ClusterConnection>) {
+        while let Some(handshake) = node.accept().await {
+            let (node, target) = (Arc::clone(&node), target.clone());
+            tokio::spawn(async move {
+                let connection = handshake.finish(PATIENCE).await.ok()?;
+                loop {
+                    let (kind, writer, reader) = connection.accept_lane().await.ok()?;
+                    if kind == RELAY_LANE {
+                        node.relay(&connection, (writer, reader), |_| Ok(target.unwrap()))
+                            .await;
+                        return Some(());
+                    }
+                    let leads = cluster::encode_answer(&Ok(Reply::Leads(vec![shard])), NEWEST_VERSION);
+                    tokio::spawn(serve_rpc(
+                        writer,
+                        reader,
+                        move |_| std::future::ready(leads.clone()),
+                        8,
+                    ));
+                }
+            });
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_is_relayed_only_while_its_direct_path_is_silent() {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        let [edge, relay, target] =
+            [PeerId::Edge(EdgeId(1)), PeerId::Core(RELAY), PeerId::Core(TARGET)].map(|peer| {
+                let files = ca.node(peer, "test").unwrap();
+                let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "test").unwrap();
+                Arc::new(ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap())
+            });
+        let (relay_addr, target_addr) = (relay.local_addr().unwrap(), target.local_addr().unwrap());
+        tokio::spawn(serve(target, ShardId(2), None));
+        let own = relay.connect(target_addr, PeerId::Core(TARGET)).await.unwrap();
+        tokio::spawn(serve(relay, ShardId(1), Some(own)));
+        let upstream = Upstream::new(ClusterPool::new(edge), Vec::new(), Metrics::default());
+        let look_for_target_at = |addr: SocketAddr| {
+            let seed = |(id, addr): (NodeId, SocketAddr)| CoreAddress {
+                id,
+                address: addr.to_string(),
+            };
+            upstream.configure([(RELAY, relay_addr), (TARGET, addr)].map(seed).into());
+        };
+
+        // A node that completes a direct handshake is only slow, and one that fails it is no better behind a relay.
+        for addr in [target_addr, relay_addr] {
+            look_for_target_at(addr);
+            assert!(upstream.try_relay(TARGET, RELAY).await.is_err());
+        }
+
+        let black_hole = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
+        look_for_target_at(black_hole.local_addr().unwrap());
+        let checks = async {
+            upstream.led_elsewhere(ShardId(2), RELAY).await;
+            assert_eq!((upstream.via(TARGET), upstream.via(RELAY)), (Some(RELAY), None));
+            let relayed = upstream.connection(TARGET).await.unwrap();
+            look_for_target_at(target_addr);
+            relayed.closed().await;
+            assert_eq!(upstream.connection(TARGET).await.unwrap().via(), None);
+        };
+        tokio::select! {
+            _ = join(upstream.run_probes(), upstream.poll_readiness()) => unreachable!(),
+            checked = timeout(PATIENCE, checks) => checked.unwrap(),
+        }
     }
 }

@@ -1094,6 +1094,9 @@ fn start_core(ca: &DevCa, state: &Arc<State>, node: NodeId, versions: &[u16]) ->
 async fn serve(state: Arc<State>, node: NodeId, connection: ClusterConnection) {
     let version = connection.version();
     while let Ok((kind, writer, reader)) = connection.accept_lane().await {
+        if kind == throng_transport::cluster::RELAY_LANE {
+            return connection.close(0, "the stand-in does not relay");
+        }
         let state = Arc::clone(&state);
         tokio::spawn(async move {
             match kind {
