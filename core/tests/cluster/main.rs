@@ -34,6 +34,7 @@ mod rate_limits;
 mod readiness;
 mod recover;
 mod refill;
+mod relays;
 mod removals;
 mod replicas;
 mod reports;

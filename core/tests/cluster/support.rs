@@ -270,7 +270,7 @@ impl TestCluster {
         }
     }
 
-    fn files(&self, peer: PeerId) -> TlsFiles {
+    pub fn files(&self, peer: PeerId) -> TlsFiles {
         let ca = DevCa::open(&self.dir.path().join("ca")).unwrap();
         let files = ca.node(peer, CLUSTER).unwrap();
         TlsFiles {
@@ -345,7 +345,7 @@ pub fn reports(node: &CoreNode, part: &str) -> bool {
 /// A client of the cluster wire, with the certificate of an edge, an operator or a core node.
 #[derive(Clone)]
 pub struct TestPeer {
-    pool: ClusterPool,
+    pub pool: ClusterPool,
     nodes: Vec<(NodeId, SocketAddr)>,
     /// The index of the node that is tried first. It changes when that node is silent, so that later requests do not wait for a dead node.
     first: Arc<AtomicUsize>,
