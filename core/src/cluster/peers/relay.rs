@@ -12,8 +12,8 @@ use super::Peers;
 pub(super) const RELAYS_MAX: usize = 256;
 
 impl Peers {
-    /// Relays an edge's connection until it ends. The target must be a member whose heartbeat has arrived within `peer_timeout`, so a
-    /// dead node is never dialled for an edge.
+    /// Relays an edge's connection until it ends. The target must be a member whose heartbeat has arrived within `peer_timeout`, so that
+    /// edges do not keep this node dialling a dead one.
     pub async fn relay(
         &self,
         edge: &ClusterConnection,
