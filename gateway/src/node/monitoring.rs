@@ -1,4 +1,4 @@
-//! The HTTP monitoring endpoints of an edge: `/healthz`, `/readyz` and `/metrics`.
+//! The HTTP monitoring endpoints of an edge: `/healthz`, `/readyz`, `/metrics` and `/slow-log`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,6 +48,7 @@ pub(super) async fn serve(
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
+        .route("/slow-log", get(slow_log))
         .with_state(observed);
     let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned());
     let paths = || core_paths(&current.get());
@@ -69,6 +70,11 @@ async fn readyz(observed: extract::State<Arc<Observed>>) -> Response {
         None => "ready\n".into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
+}
+
+/// The port has no authentication, so channels appear only by number.
+async fn slow_log(observed: extract::State<Arc<Observed>>) -> Response {
+    axum::Json(observed.current.get().live.channels.slow_messages()).into_response()
 }
 
 /// Why the edge cannot serve clients, with the remedy if there is one; `None` if it is ready.
