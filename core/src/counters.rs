@@ -248,7 +248,7 @@ impl ModerationCounters {
         self.hook_reviews.get_or_create(&labels).inc();
     }
 
-    /// Records whether a call to one of an app's hooks has returned a verdict.
+    /// Records whether a call to one of an app's hooks has succeeded.
     pub fn record_call(&self, app: &AppId, is_ok: bool) {
         let labels = vec![("app".to_owned(), app.to_string())];
         if !is_ok {

@@ -192,8 +192,13 @@ impl Hooks {
                     let result = hook.call(&*client, &review, ticket).await;
                     let result = result.and_then(|verdict| validate(verdict, &review, limits));
                     counters.count_hook(result_label(&result));
-                    counters.record_call(&review.app, result.is_ok());
-                    hooks.finish(&review, hook.settle(&review, ticket, result), now);
+                    let is_ok = result.is_ok();
+                    let verdict = hook.settle(&review, ticket, result);
+                    // Without a verdict the hook is overloaded, which is reported as such.
+                    if verdict.is_some() {
+                        counters.record_call(&review.app, is_ok);
+                    }
+                    hooks.finish(&review, verdict, now);
                 });
                 calls.pending.entry(id).or_default().clone()
             }

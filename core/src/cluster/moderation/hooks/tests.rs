@@ -1,6 +1,8 @@
 //! Open-loop peaks against models of receivers, in virtual time.
 
 use futures_util::future::{BoxFuture, join, join_all};
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
 use throng_protocol::cluster::moderation::Content;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
 use tokio::sync::Semaphore;
@@ -64,6 +66,13 @@ impl Nodes {
             (hooks, Arc::new(hook), Counters::default())
         };
         Self((0..count).map(node).collect())
+    }
+
+    fn report_failure(&self) -> bool {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        self.0[0].2.moderation.register(&mut registry);
+        encode(&mut text, &registry).unwrap();
+        text.contains("hook_failing{app=\"app\"} 1")
     }
 
     /// Retries a message until it has a verdict.
@@ -160,9 +169,9 @@ async fn a_hung_or_dead_hook_triggers_on_failure_under_any_load() {
         FailureKind::Throttled,
     ] {
         for (rate, groups, timeouts) in [(1, 1, 1), (200, 1, 8), (200, 200, 8)] {
-            let (unreviewed, longest) = Nodes::new(1, 0, 0, (0, failure))
-                .offer(rate, "town", groups)
-                .await;
+            let nodes = Nodes::new(1, 0, 0, (0, failure));
+            let (unreviewed, longest) = nodes.offer(rate, "town", groups).await;
+            assert!(nodes.report_failure(), "{failure:?} {rate} {groups}");
             assert!(
                 unreviewed >= 1.0 && longest <= timeouts * TIMEOUT,
                 "{failure:?} {rate} {groups}: {longest:?}"
@@ -177,6 +186,10 @@ async fn a_group_is_reviewed_in_time_beside_a_flooding_or_a_hanging_one() {
         let nodes = Nodes::new(1, 4, 100, QUEUES);
         let (loud, quiet) = join(nodes.offer(200, other, 1), nodes.offer(5, "quiet", 1)).await;
         assert_eq!((loud.0, quiet.0), (expected, 0.0), "{other}");
+        assert!(
+            other == "hung" || !nodes.report_failure(),
+            "an overrun hook does not fail"
+        );
         assert!(quiet.1 <= wait_max, "{other}: {quiet:?}");
     }
 }
