@@ -34,8 +34,11 @@ impl Upstream {
             AdaptiveGate::at_distance(LANE_QUEUE, round_trips.max().unwrap_or_default())
         });
         let arrived = Instant::now();
-        let ticket = gate
-            .enter(1, LANE_WAIT_MAX, || Flow::app(app))
+        let turn = gate.enter(1, LANE_WAIT_MAX, || Flow::app(app));
+        let ticket = self
+            .metrics
+            .overloads
+            .timed(Queue::Lists, turn)
             .await
             .map_err(|reason| {
                 let delay = gate.retry_after(&Flow::app(app), STEPS as usize);

@@ -50,10 +50,8 @@ impl Upstream {
         };
         let (gate, flow) = (self.gate(shard, node, request), || flow_of(request, by));
         // Most of the time is left for the node: work that it completes too late is wasted.
-        let reason = match gate
-            .enter(cost, LANE_WAIT_MAX.min(by.remaining() / 3), flow)
-            .await
-        {
+        let turn = gate.enter(cost, LANE_WAIT_MAX.min(by.remaining() / 3), flow);
+        let reason = match self.metrics.overloads.timed(Queue::Lane(node), turn).await {
             Ok(ticket) => return Ok(Some(ticket)),
             Err(reason) => reason,
         };
