@@ -86,6 +86,7 @@ mod tokens;
 mod unread;
 mod user;
 mod web;
+mod why;
 mod word_lists;
 
 use std::path::Path;
