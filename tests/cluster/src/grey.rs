@@ -103,6 +103,8 @@ struct Trial<'a> {
     orders: &'a Orders,
     /// The case's own directory, which is kept if it fails.
     dir: PathBuf,
+    /// The interval between a sender's messages.
+    pace: Duration,
     /// The ack gap after a leader is killed, with fast disks. The first case that needs it measures it.
     killed_gap: &'a mut Option<Duration>,
     findings: Findings,
@@ -151,6 +153,10 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         let mut trial = Trial {
             orders,
             dir: orders.dir.join(&name),
+            pace: match case {
+                Case::EdgeCut | Case::CoreCut => faults::GOODPUT_PACE,
+                _ => stage::PACE,
+            },
             killed_gap: &mut killed_gap,
             findings: Findings::default(),
         };

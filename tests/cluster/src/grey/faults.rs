@@ -8,7 +8,7 @@ use throng_harness::observe::{self, Metrics};
 use throng_harness::poll;
 use tokio::time::sleep;
 
-use super::stage::{DETECTION, PACE, POLL, SHAPE, Stage, audit_log};
+use super::stage::{DETECTION, POLL, SHAPE, Stage, audit_log};
 use super::{Case, Trial, symptoms};
 use crate::ctl::Ctl;
 use crate::deployment::eventually;
@@ -43,6 +43,8 @@ const WINDOW: Duration = Duration::from_secs(2);
 /// An ack or a delivery counts only within this time, so that a backlog cannot pass for goodput.
 const TIMELY: Duration = Duration::from_secs(1);
 const GOODPUT_MIN: f64 = 0.95;
+/// The SDK has one message per channel in flight, so a sender clears a backlog only if this is well above the ack latency.
+pub(super) const GOODPUT_PACE: Duration = Duration::from_millis(200);
 
 /// Alternates between the builds, so that the machine's other load affects both alike.
 pub(super) async fn failover(trial: &mut Trial<'_>) -> Result<()> {
@@ -267,7 +269,7 @@ async fn check_goodput(trial: &mut Trial<'_>, stage: &Stage, name: &str) {
     let timings = stage.load.timings().into_iter();
     let timely =
         timings.filter(|one| (from..from + WINDOW).contains(&one.due) && one.acked - one.due <= TIMELY);
-    let offered = WINDOW.div_duration_f64(PACE) * stage.shards.len() as f64;
+    let offered = WINDOW.div_duration_f64(GOODPUT_PACE) * stage.shards.len() as f64;
     trial.measure(name, timely.count() as f64 / offered, GOODPUT_MIN..=f64::INFINITY);
     trial.check(stage.delivered(TIMELY).await.context(name.to_owned()));
 }

@@ -30,7 +30,7 @@ pub(super) const SHAPE: Shape = Shape {
     ..Shape::LONG_LOGS
 };
 
-/// The interval between a sender's messages, and so the resolution of ack gaps.
+/// The usual interval between a sender's messages, and so the resolution of ack gaps.
 pub(super) const PACE: Duration = Duration::from_millis(50);
 
 /// The interval between runs of `throng ctl` while a state is awaited.
@@ -75,7 +75,7 @@ impl Stage {
             let config = config(&ctl, &format!("user-{user}"), user + 1)?;
             clients.push(Client::connect(config).await?);
         }
-        let load = Load::open_loop(clients, channels.clone(), PACE, seed).await?;
+        let load = Load::open_loop(clients, channels.clone(), trial.pace, seed).await?;
         let (mut readers, mut subscribers) = (Vec::new(), JoinSet::new());
         for edge in 1..=shape.edges {
             let client = Client::connect(config(&ctl, &format!("reader-{edge}"), edge)?).await?;
