@@ -2,6 +2,7 @@
 //! `tests/guards.rs` can count its instructions and detect regressions.
 
 mod appends;
+mod slow_log;
 
 use std::ops::ControlFlow;
 
@@ -49,6 +50,9 @@ pub enum Kernel {
 pub struct KernelArgs {
     kernel: Kernel,
     rounds: u64,
+    /// For `fanout`: use one session, and add the slow log's work for each message
+    #[arg(long)]
+    slow_log: Option<slow_log::Mode>,
 }
 
 pub fn run(args: &KernelArgs) -> Result<()> {
@@ -57,7 +61,10 @@ pub fn run(args: &KernelArgs) -> Result<()> {
         Kernel::Batch => appends::batch(args.rounds),
         Kernel::Encode => encode(args.rounds),
         Kernel::Decode => decode(args.rounds),
-        Kernel::Fanout => fanout(args.rounds),
+        Kernel::Fanout => match args.slow_log {
+            Some(mode) => slow_log::run(args.rounds, mode),
+            None => fanout(args.rounds),
+        },
         Kernel::Ping => ping(args.rounds),
     }
 }
@@ -141,11 +148,12 @@ fn feed_entry(round: u64, sender: &UserId) -> Entry {
     }
 }
 
-fn fanout(rounds: u64) -> Result<()> {
+/// An open channel with subscribers on one worker.
+fn subscribed(sessions: u64) -> Result<ChannelFanout> {
     let (epoch, mut effects) = (Epoch(1), Vec::new());
     let mut channel = ChannelFanout::new(0, ChannelNumber(1), RingLimits::default(), &mut effects);
     channel.on_opened(epoch, Seq(0), Seq(0), &FenceTable::default(), &mut effects);
-    for session in 1..=SESSIONS {
+    for session in 1..=sessions {
         let seat = Seat {
             worker: WorkerNumber(0),
             session: SessionId(session),
@@ -168,6 +176,11 @@ fn fanout(rounds: u64) -> Result<()> {
             .map_err(|error| anyhow::anyhow!("{error:?}"))?;
         channel.attach(seat, &mut effects);
     }
+    Ok(channel)
+}
+
+fn fanout(rounds: u64) -> Result<()> {
+    let (epoch, mut channel, mut effects) = (Epoch(1), subscribed(SESSIONS)?, Vec::new());
     let (sender, mut delivered) = (UserId::new("somebody")?, 0);
     let (mut due, mut copies) = (Vec::new(), Copies::own());
     for round in 1..=rounds {

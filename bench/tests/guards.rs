@@ -41,12 +41,14 @@ fn is_comparable(stored: &Stored) -> bool {
         && rustc.is_ok_and(|rustc| rustc == stored.rustc)
 }
 
-/// Instructions of a whole run.
+/// Instructions of a whole run. `kernel` may include options.
 fn instructions(kernel: &str, rounds: u64, out: &Path) -> u64 {
     let run = Command::new("valgrind")
         .args(["--tool=callgrind", "--quiet"])
         .arg(format!("--callgrind-out-file={}", out.display()))
-        .args([BENCH, "kernel", kernel, &rounds.to_string()])
+        .args([BENCH, "kernel"])
+        .args(kernel.split(' '))
+        .arg(rounds.to_string())
         .output()
         .unwrap();
     assert!(
@@ -62,6 +64,29 @@ fn instructions(kernel: &str, rounds: u64, out: &Path) -> u64 {
     total.unwrap().trim().parse().unwrap()
 }
 
+/// Instructions per round.
+fn per_round(kernel: &str) -> f64 {
+    let dir = tempfile::tempdir().unwrap();
+    let [short, long] = ROUNDS.map(|rounds| instructions(kernel, rounds, &dir.path().join("counts")));
+    (long - short) as f64 / (ROUNDS[1] - ROUNDS[0]) as f64
+}
+
+#[test]
+fn the_slow_log_costs_at_most_2_percent_of_a_fast_messages_instructions() {
+    if !throng_tools::has("valgrind") {
+        return;
+    }
+    let [off, fast, slow] =
+        ["off", "fast", "slow"].map(|mode| per_round(&format!("fanout --slow-log={mode}")));
+    // A lower bound: three replicas apply it in batches of eight, and one subscriber gets it. QUIC, Raft and the WAL are left out.
+    let message = per_round("decode") + 3.0 * per_round("batch") / 8.0 + off;
+    let (fast, slow) = (fast - off, slow - off);
+    eprintln!(
+        "of at least {message:.0} instructions, the log takes {fast:.0}, and {slow:.0} for a slow message"
+    );
+    assert!(fast <= 0.02 * message);
+}
+
 #[test]
 fn the_hot_kernels_stay_within_their_recorded_instruction_counts() {
     if !throng_tools::has("valgrind") {
@@ -75,12 +100,9 @@ fn the_hot_kernels_stay_within_their_recorded_instruction_counts() {
         ));
         return;
     }
-    let dir = tempfile::tempdir().unwrap();
     let (mut found, mut risen) = (BTreeMap::new(), Vec::new());
     for (kernel, before) in &stored.kernels {
-        let of = |rounds| instructions(kernel, rounds, &dir.path().join(kernel));
-        let [short, long] = ROUNDS.map(of);
-        let now = (long - short) as f64 / (ROUNDS[1] - ROUNDS[0]) as f64;
+        let now = per_round(kernel);
         if now > before * (1.0 + RISE_MAX) {
             risen.push(format!("{kernel}: {before:.0} -> {now:.0}"));
         }
