@@ -1,4 +1,5 @@
-//! The failure detector for grey failures: a leader resigns if its disk is stalled, or if it hears no quorum (CheckQuorum).
+//! The failure detector for grey failures. A leader resigns if its disk is stalled, if it hears no quorum (CheckQuorum), or if it is cut
+//! off from a running node that another voter reaches: that node's shards and back ends could not call it.
 //!
 //! Such a leader still sends heartbeats, so its followers would never replace it. All ages count only time in which this process ran:
 //! after a pause, it has had no chance to hear a peer or to finish a write.
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_planted::planted;
-use throng_protocol::ids::NodeId;
+use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -26,19 +27,29 @@ const URGENT_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A successor's quorum must have disks that lag this many times less. Disks that stall together then cause no election.
 const DISK_ADVANTAGE: u32 = 3;
 
-/// The silences of this node's peers.
+/// The state of the paths to this node's peers.
 #[derive(Debug, Default)]
 pub(crate) struct FailureDetector {
     last_tick: Mutex<Option<Instant>>,
-    /// The time since each peer's last node heartbeat.
-    silences: Mutex<BTreeMap<NodeId, Duration>>,
+    paths: Mutex<BTreeMap<NodeId, Path>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Path {
+    /// The time since the peer's last node heartbeat.
+    silence: Duration,
+    /// How long a third node has heard the peer while this one has not, or the peer has not heard this one.
+    cut: Duration,
 }
 
 impl FailureDetector {
-    fn silent_for(&self, time: Duration) -> BTreeSet<NodeId> {
-        let silences = self.silences.lock();
-        let silent = silences.iter().filter(|(_, silence)| **silence >= time);
-        silent.map(|(node, _)| *node).collect()
+    fn peers(&self, matches: &dyn Fn(&Path) -> bool) -> BTreeSet<NodeId> {
+        let paths = self.paths.lock();
+        paths
+            .iter()
+            .filter(|(_, path)| matches(path))
+            .map(|(node, _)| *node)
+            .collect()
     }
 }
 
@@ -49,7 +60,13 @@ impl Cluster {
 
     /// The members from which no heartbeat arrives, because they are down or the path from them is cut.
     pub fn unreachable_peers(&self) -> BTreeSet<NodeId> {
-        self.detector.silent_for(self.peer_timeout)
+        self.detector.peers(&|path| path.silence >= self.peer_timeout)
+    }
+
+    /// The running members whose path to or from this node is cut. After a node's death, its other peers need one `peer_timeout` to
+    /// report that they miss it too.
+    pub(super) fn cut_peers(&self) -> BTreeSet<NodeId> {
+        self.detector.peers(&|path| path.cut >= 2 * self.peer_timeout)
     }
 }
 
@@ -58,14 +75,7 @@ pub(super) fn on_tick(cluster: &Cluster) {
     let (now, context) = (Instant::now(), cluster.shards.context());
     let gap = now - cluster.detector.last_tick.lock().replace(now).unwrap_or(now);
     let elapsed = gap.min(2 * context.timing.heartbeat);
-    {
-        let (others, mut silences) = (cluster.others(), cluster.detector.silences.lock());
-        silences.retain(|node, _| others.contains(node) && !cluster.peers.is_alive(*node, gap));
-        silences.values_mut().for_each(|silence| *silence += elapsed);
-        for node in others {
-            silences.entry(node).or_default();
-        }
-    }
+    sample_paths(cluster, gap, elapsed);
     let was_stalled = cluster.disk_delay().is_stalled;
     context.disk.sample(cluster.shards.store().metrics(), elapsed);
     let disk = cluster.disk_delay();
@@ -78,16 +88,50 @@ pub(super) fn on_tick(cluster: &Cluster) {
     }
     probe_if_idle(cluster, disk);
     resign_if_deaf(cluster);
-    if let Some(model) = disk.is_stalled.then(|| cluster.model()).flatten()
-        && !planted!("hung_leader_stays")
-    {
-        for replica in led(cluster) {
-            if let Some(to) = successor(cluster, &model, &replica, disk) {
-                tracing::warn!(shard = %replica.shard(), %to, "resigning as leader, because the disk is stalled");
-                replica.handle().resign(Some(to));
-            }
-        }
+    if disk.is_stalled && !planted!("hung_leader_stays") {
+        hand_over(cluster, "the disk is stalled", &|model, shard, voters, to| {
+            let mut healthy = voters.to_vec();
+            healthy.retain(|node| {
+                *node != cluster.id()
+                    && model.works(*node, shard)
+                    && DISK_ADVANTAGE * cluster.health.disk_delay(*node) < disk.worst()
+            });
+            healthy.contains(&to) && model.reaches_majority(to, &healthy, voters)
+        });
     }
+    let cut = cluster.cut_peers();
+    if !cut.is_empty() {
+        hand_over(cluster, "the path to a running node is cut", &|_, _, _, to| {
+            let is_reached = |peer: &NodeId| *peer != to && cluster.health.hears(to, *peer) == Some(true);
+            cluster.health.has_cut(to) == Some(false) && cut.iter().all(is_reached)
+        });
+    }
+}
+
+/// `gap` is the time since the last sample, of which `elapsed` counts.
+fn sample_paths(cluster: &Cluster, gap: Duration, elapsed: Duration) {
+    let (others, before) = (cluster.others(), cluster.detector.paths.lock().clone());
+    let mut live = others.clone();
+    live.retain(|node| cluster.peers.is_alive(*node, cluster.peer_timeout));
+    let sample = |node: &NodeId| {
+        let (path, is_silent) = (
+            before.get(node).copied().unwrap_or_default(),
+            !cluster.peers.is_alive(*node, gap),
+        );
+        let is_heard_by =
+            |witness: &NodeId| witness != node && cluster.health.hears(*witness, *node) == Some(true);
+        let is_cut = (is_silent && live.iter().any(is_heard_by))
+            || (live.contains(node) && cluster.health.hears(*node, cluster.id()) == Some(false));
+        let age = |continues, age| if continues { age + elapsed } else { Duration::ZERO };
+        (
+            *node,
+            Path {
+                silence: age(is_silent, path.silence),
+                cut: age(is_cut, path.cut),
+            },
+        )
+    };
+    *cluster.detector.paths.lock() = others.iter().map(sample).collect();
 }
 
 fn led(cluster: &Cluster) -> impl Iterator<Item = std::sync::Arc<Replica>> {
@@ -111,7 +155,7 @@ fn probe_if_idle(cluster: &Cluster, disk: DiskDelay) {
 fn resign_if_deaf(cluster: &Cluster) {
     let timing = cluster.shards.context().timing;
     let patience = timing.election_max + timing.election_min;
-    let silent = cluster.detector.silent_for(patience);
+    let silent = cluster.detector.peers(&|path| path.silence >= patience);
     if silent.is_empty() || planted!("deaf_leader_stays") {
         return;
     }
@@ -128,18 +172,24 @@ fn resign_if_deaf(cluster: &Cluster) {
     }
 }
 
-/// The most preferred voter that can lead a shard without this node.
-fn successor(cluster: &Cluster, model: &Model, replica: &Replica, disk: DiskDelay) -> Option<NodeId> {
-    let voters = cluster.voters_of(replica);
-    let is_healthy = |node: &NodeId| {
-        *node != cluster.id()
-            && model.works(*node, replica.shard())
-            && DISK_ADVANTAGE * cluster.health.disk_delay(*node) < disk.worst()
+/// Whether a node can take over a shard with these voters.
+type CanLead<'a> = &'a dyn Fn(&Model, ShardId, &[NodeId], NodeId) -> bool;
+
+/// Hands each shard that this node leads to the most preferred voter that `can_lead` it.
+fn hand_over(cluster: &Cluster, reason: &str, can_lead: CanLead<'_>) {
+    let Some(model) = led(cluster).next().and_then(|_| cluster.model()) else {
+        return;
     };
-    let healthy: Vec<NodeId> = voters.iter().copied().filter(is_healthy).collect();
-    let can_lead = |node: &NodeId| {
-        model.reaches_majority(*node, &healthy, &voters) && obstacle(cluster, *node).is_none()
-    };
-    let candidates = healthy.iter().copied().filter(can_lead);
-    candidates.min_by_key(|node| cluster.leaders.rank(*node))
+    for replica in led(cluster) {
+        let (shard, voters) = (replica.shard(), cluster.voters_of(&replica));
+        let candidates = voters.iter().copied().filter(|node| {
+            model.works(*node, shard)
+                && obstacle(cluster, *node).is_none()
+                && can_lead(&model, shard, &voters, *node)
+        });
+        if let Some(to) = candidates.min_by_key(|node| cluster.leaders.rank(*node)) {
+            tracing::warn!(%shard, %to, "resigning as leader, because {reason}");
+            replica.handle().resign(Some(to));
+        }
+    }
 }

@@ -35,6 +35,9 @@ pub(super) struct Report {
     disk_delay_ms: u32,
     #[serde(with = "Since::<5>")]
     is_disk_stalled: bool,
+    /// Whether the sender's path to a running node is cut; `None` from a release that reports no paths.
+    #[serde(with = "Since::<5>")]
+    has_cut: Option<bool>,
 }
 
 /// The inputs of the model that are not in the map.
@@ -66,6 +69,17 @@ impl Health {
             .lock()
             .get(&node)
             .is_some_and(|report| report.is_disk_stalled)
+    }
+
+    pub(super) fn has_cut(&self, node: NodeId) -> Option<bool> {
+        self.peers.lock().get(&node)?.has_cut
+    }
+
+    /// Whether a peer receives the heartbeats of `other`; `None` if it does not report that.
+    pub(super) fn hears(&self, node: NodeId, other: NodeId) -> Option<bool> {
+        let peers = self.peers.lock();
+        let report = peers.get(&node).filter(|report| report.has_cut.is_some())?;
+        Some(!report.health.unreachable.contains(&other))
     }
 
     pub(super) fn record(&self, node: NodeId, report: Option<Report>) {
@@ -119,6 +133,7 @@ pub(super) fn report(cluster: &Cluster) -> Report {
         zone: cluster.zone(),
         disk_delay_ms: u32::try_from(disk.worst().as_millis()).unwrap_or(u32::MAX),
         is_disk_stalled: disk.is_stalled,
+        has_cut: Some(!cluster.cut_peers().is_empty()),
     }
 }
 

@@ -27,6 +27,7 @@ type Script = fn(&mut Drill) -> Result<()>;
 
 const ALL: &[(&str, Script)] = &[
     ("clock_leap", replication::clock_leap),
+    ("cut_leaders", grey::cut_leaders),
     ("deaf_leader", grey::deaf_leader),
     ("deposed_leader", replication::deposed_leader),
     ("emptied_disk", replication::emptied_disk),

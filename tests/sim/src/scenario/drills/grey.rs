@@ -4,9 +4,10 @@ use anyhow::Result;
 use throng_protocol::placement::META_SHARD;
 
 use super::leadership::{FAILOVER, check_lease_read};
-use super::{Drill, NODES, OWNER};
+use super::{Drill, GROUP, MEMBER, NODES, OWNER, USER};
 use crate::cluster;
 use crate::grey::HUNG_MS;
+use crate::history::{Answer, Ask};
 use crate::net::{HostId, Us};
 use crate::scenario::kit::{MS, SECOND};
 use crate::simulation::WINDOW;
@@ -80,6 +81,26 @@ pub(super) fn deaf_leader(drill: &mut Drill) -> Result<()> {
     drill.run_until(WINDOW, &mut |stage| stage.unready().is_none())?;
     deafen(drill)?;
     check_lease_read(drill, deaf, 0)
+}
+
+/// The leaders of a group's management shard and message shard lose the path between them, so a kick's fence cannot cross it.
+pub(super) fn cut_leaders(drill: &mut Drill) -> Result<()> {
+    let [messages, management, _] = NODES;
+    drill.lead(drill.shard, messages, management)?;
+    drill.send(MEMBER)?;
+    drill.cut(messages, management);
+    drill.run_for(5 * SECOND);
+    let kick = drill.attempt(
+        OWNER,
+        Ask::Kick {
+            group: GROUP,
+            user: USER,
+        },
+    )?;
+    let is_done = matches!(&kick, Answer::Fenced { pending, .. } if pending.is_empty());
+    drill.env.check("kicks", is_done, || format!("{kick:?}"));
+    drill.achieve(MEMBER, Ask::Join { group: GROUP })?;
+    drill.send(MEMBER)
 }
 
 /// A leader dies while one survivor, or both, need longer for an fsync than an election timeout. Then one is cut off instead, and keeps
