@@ -55,7 +55,7 @@ async fn backups_and_stalled_and_diverged_replicas_are_reported() {
     let text = ctl(&system, "verify --live").ok();
     assert!(text.starts_with("all replicas agree"), "{text}");
     let backed_up = a_backup_is_recorded(&system).await;
-    a_stalled_replica_blocks_the_drain_of_another_node(&system).await;
+    a_hung_leader_is_replaced_and_blocks_the_drain_of_another_node(&system).await;
 
     system.stop_core(2).expect("stopped");
     let diverged = logs::diverge(&system.stores()[1], ShardId(101)).await;
@@ -97,26 +97,30 @@ async fn a_backup_is_recorded(system: &System) -> u64 {
     before
 }
 
-async fn a_stalled_replica_blocks_the_drain_of_another_node(system: &System) {
-    let status = Status::ask(&throng(), &system.cluster()).expect("a status");
-    let leader = status.leader(0).expect("the meta shard has a leader") as usize;
-    let stalled = leader % CORES + 1;
+async fn a_hung_leader_is_replaced_and_blocks_the_drain_of_another_node(system: &System) {
+    let leader = async || {
+        let status = Status::ask(&throng(), &system.cluster()).expect("a status");
+        status.leader(0).map(|node| node as usize)
+    };
+    let stalled = eventually(leader, Option::is_some).await.expect("a leader");
+    let other = stalled % CORES + 1;
+    // No client writes, so the node must find the stall by itself.
     system.disks[stalled - 1].hold().expect("held");
-    // One log entry.
+    eventually(leader, |node| node.is_some_and(|node| node != stalled)).await;
+    let gauge = async || metric(system, stalled, "throng_core_disk_stalled").await;
+    eventually(gauge, |value| *value == Some(1)).await;
     ctl(system, "api-key add second").ok();
-    let stalled_shards = async || metric(system, stalled, "throng_core_stalled_shards").await;
-    eventually(stalled_shards, |count| *count > Some(0)).await;
     let (is_ready, text) = observe(system, stalled, "/readyz").await;
-    assert!(!is_ready && text.contains("does not advance"), "{text}");
-    assert!(observe(system, leader, "/readyz").await.0);
-    let drain = format!("node drain --dry-run {leader}");
+    assert!(!is_ready && text.contains("disk is stalled"), "{text}");
+    eventually(async || system.is_ready(other).await, |ready| *ready).await;
+    let drain = format!("node drain --dry-run {other}");
     for (line, code) in [("status", 1), (&drain, 2)] {
         let named = ctl(system, line).reports(code, &format!("core-{stalled}: "));
-        named.reports(code, "does not advance");
+        named.reports(code, "disk is stalled");
     }
     system.disks[stalled - 1].release().expect("released");
     eventually(async || system.is_ready(stalled).await, |ready| *ready).await;
-    ctl(system, &drain).ok();
+    eventually(async || ctl(system, &drain), |drain| drain.code == Some(0)).await;
 }
 
 fn json_lines(log: &[u8]) -> Vec<Value> {
