@@ -357,7 +357,9 @@ impl Cluster {
     pub fn known_leader(&self, shard: ShardId) -> Option<NodeId> {
         match self.shards.get(shard) {
             // A replica learns of a new leader only after it has stored the vote.
-            _ if self.disk_delay().is_stalled => self.claimant(shard).or_else(|| self.leader_of(shard)),
+            Some(replica) if self.disk_delay().is_stalled && !replica.handle().leadership().leads => {
+                self.claimant(shard).or_else(|| self.leader_of(shard))
+            }
             Some(replica) if !self.is_remote(shard) => replica.handle().leadership().leader,
             _ => self.leader_of(shard),
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_planted::planted;
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::NodeId;
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -17,6 +17,7 @@ use super::leader_placement::obstacle;
 use crate::safety::{Model, is_majority};
 use crate::shard::disk_monitor::DiskDelay;
 use crate::shard::replica::Replica;
+use crate::text::{NAMED_MAX, list};
 
 /// An idle store gets a probe write this often, so that a hung disk is known before a message or a drain relies on it.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
@@ -89,21 +90,27 @@ pub(super) fn on_tick(cluster: &Cluster) {
     probe_if_idle(cluster, disk);
     resign_if_deaf(cluster);
     if disk.is_stalled && !planted!("hung_leader_stays") {
-        hand_over(cluster, "the disk is stalled", &|model, shard, voters, to| {
-            let mut healthy = voters.to_vec();
+        hand_over(cluster, "the disk is stalled", &|model, replica, to| {
+            let voters = cluster.voters_of(replica);
+            let mut healthy = voters.clone();
             healthy.retain(|node| {
                 *node != cluster.id()
-                    && model.works(*node, shard)
+                    && model.works(*node, replica.shard())
                     && DISK_ADVANTAGE * cluster.health.disk_delay(*node) < disk.worst()
             });
-            healthy.contains(&to) && model.reaches_majority(to, &healthy, voters)
+            healthy.contains(&to) && model.reaches_majority(to, &healthy, &voters)
         });
     }
     let cut = cluster.cut_peers();
     if !cut.is_empty() {
-        hand_over(cluster, "the path to a running node is cut", &|_, _, _, to| {
+        hand_over(cluster, "the path to a running node is cut", &|_, replica, to| {
+            // The shard serves meanwhile, so a transfer that fails must not be repeated at once. It would with a slow target.
+            let since = replica.handle().leadership().since;
             let is_reached = |peer: &NodeId| *peer != to && cluster.health.hears(to, *peer) == Some(true);
-            cluster.health.has_cut(to) == Some(false) && cut.iter().all(is_reached)
+            since.is_some_and(|since| since.elapsed() >= cluster.peer_timeout)
+                && cluster.health.disk_delay(to) < context.timing.election_min / 2
+                && cluster.health.has_cut(to) == Some(false)
+                && cut.iter().all(is_reached)
         });
     }
 }
@@ -134,14 +141,11 @@ fn sample_paths(cluster: &Cluster, gap: Duration, elapsed: Duration) {
     *cluster.detector.paths.lock() = others.iter().map(sample).collect();
 }
 
-fn led(cluster: &Cluster) -> impl Iterator<Item = std::sync::Arc<Replica>> {
-    cluster
-        .replicas()
-        .filter(|replica| replica.handle().leadership().leads)
-}
-
 fn probe_if_idle(cluster: &Cluster, disk: DiskDelay) {
-    let lags = |node: NodeId| cluster.health.disk_delay(node) >= URGENT_PROBE_INTERVAL;
+    let lags = |node: NodeId| {
+        cluster.health.disk_delay(node) >= URGENT_PROBE_INTERVAL
+            && cluster.peers.is_alive(node, cluster.peer_timeout)
+    };
     let is_urgent = || disk.worst() < URGENT_PROBE_INTERVAL && cluster.others().into_iter().any(lags);
     let idle = cluster.shards.context().disk.idle();
     let is_due = idle >= PROBE_INTERVAL || (idle >= URGENT_PROBE_INTERVAL && is_urgent());
@@ -159,37 +163,45 @@ fn resign_if_deaf(cluster: &Cluster) {
     if silent.is_empty() || planted!("deaf_leader_stays") {
         return;
     }
-    for replica in led(cluster) {
+    resign(cluster, "no quorum responds", &|replica| {
         let handle = replica.handle();
-        let confirmed = handle.last_quorum_ack().max(handle.leadership().since);
-        if confirmed.is_some_and(|at| at.elapsed() >= patience)
-            && let Some(group) = handle.members()
-            && !is_majority(&group.voters, &|node| !silent.contains(&node))
-        {
-            tracing::warn!(shard = %replica.shard(), "resigning as leader, because no quorum responds");
-            handle.resign(None);
-        }
-    }
+        let confirmed = handle.last_quorum_ack().max(handle.leadership().since)?;
+        let hears_quorum = is_majority(&handle.members()?.voters, &|node| !silent.contains(&node));
+        (confirmed.elapsed() >= patience && !hears_quorum).then_some(None)
+    });
 }
 
-/// Whether a node can take over a shard with these voters.
-type CanLead<'a> = &'a dyn Fn(&Model, ShardId, &[NodeId], NodeId) -> bool;
-
 /// Hands each shard that this node leads to the most preferred voter that `can_lead` it.
-fn hand_over(cluster: &Cluster, reason: &str, can_lead: CanLead<'_>) {
-    let Some(model) = led(cluster).next().and_then(|_| cluster.model()) else {
-        return;
-    };
-    for replica in led(cluster) {
-        let (shard, voters) = (replica.shard(), cluster.voters_of(&replica));
-        let candidates = voters.iter().copied().filter(|node| {
-            model.works(*node, shard)
+fn hand_over(cluster: &Cluster, reason: &str, can_lead: &dyn Fn(&Model, &Replica, NodeId) -> bool) {
+    let Some(model) = cluster.model() else { return };
+    resign(cluster, reason, &|replica| {
+        let candidates = cluster.voters_of(replica).into_iter().filter(|node| {
+            model.works(*node, replica.shard())
                 && obstacle(cluster, *node).is_none()
-                && can_lead(&model, shard, &voters, *node)
+                && can_lead(&model, replica, *node)
         });
-        if let Some(to) = candidates.min_by_key(|node| cluster.leaders.rank(*node)) {
-            tracing::warn!(%shard, %to, "resigning as leader, because {reason}");
-            replica.handle().resign(Some(to));
+        candidates
+            .min_by_key(|node| cluster.leaders.rank(*node))
+            .map(Some)
+    });
+}
+
+/// Resigns the shards for which `decide` returns a choice of successor.
+fn resign(cluster: &Cluster, reason: &str, decide: &dyn Fn(&Replica) -> Option<Option<NodeId>>) {
+    let mut shards = Vec::new();
+    for replica in cluster
+        .replicas()
+        .filter(|replica| replica.handle().leadership().leads)
+    {
+        if let Some(successor) = decide(&replica) {
+            replica.handle().resign(successor);
+            shards.push(replica.shard());
         }
+    }
+    if !shards.is_empty() {
+        tracing::warn!(
+            shards = list(&shards, NAMED_MAX),
+            "resigning as leader, because {reason}"
+        );
     }
 }

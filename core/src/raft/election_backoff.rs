@@ -136,8 +136,6 @@ impl ElectionBackoff {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::sleep;
-
     use super::*;
 
     /// The milliseconds until the wait ends.
@@ -176,7 +174,7 @@ mod tests {
         let backoff = ElectionBackoff::new(ShardTiming::default());
         let vote = |term, is_granted| {
             let fsync = async {
-                sleep(Duration::from_secs(1)).await;
+                tokio::time::advance(Duration::from_secs(1)).await;
                 assert!(backoff.is_waiting());
             };
             backoff.vote(term, fsync, is_granted)

@@ -62,7 +62,12 @@ fn next(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &Backoff) -> Opti
         return None;
     }
     let now = Instant::now();
-    let can = |node: NodeId| backoff.is_steady(now, node) && obstacle(cluster, node).is_none();
+    // A node with a cut path would hand the shard back.
+    let can = |node: NodeId| {
+        backoff.is_steady(now, node)
+            && obstacle(cluster, node).is_none()
+            && cluster.health.has_cut(node) != Some(true)
+    };
     let able: BTreeSet<NodeId> = others.iter().copied().filter(|node| can(*node)).collect();
     cluster.replicas().find_map(|replica| {
         let leads = replica.leader() == Some(cluster.id()) && backoff.is_settled(now, replica.shard());

@@ -60,10 +60,6 @@ pub(crate) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     if cluster.health.is_disk_stalled(node) {
         return Some(format!("the disk of core node {node} is stalled"));
     }
-    // It would hand the shard back.
-    if cluster.health.has_cut(node) == Some(true) && cluster.cut_peers().is_empty() {
-        return Some(format!("core node {node} cannot reach another running core node"));
-    }
     let is_clock_off = cluster.skew.differs_from(node);
     is_clock_off.then(|| format!("the clock of core node {node} differs too much from this node's"))
 }

@@ -76,7 +76,7 @@ impl Survey {
         groups
     }
 
-    /// Whether a majority of a group's voters may be working. A leader that has lost its quorum does not step down.
+    /// Whether a majority of a group's voters may be working. A leader that has lost its quorum steps down only after a delay, and not at all in 0.2.0.
     fn has_quorum(&self, group: &GroupMembers) -> bool {
         let has_replica =
             |node: &NodeGroups| node.takes_part || node.groups.iter().any(|own| own.shard == group.shard);
