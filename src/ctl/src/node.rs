@@ -14,11 +14,13 @@ use serde::Serialize;
 use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::host_port::HostPort;
-use throng_core::safety::Model;
+use throng_core::safety::{Model, NodeHealth};
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
-use throng_protocol::cluster::{ClusterNodes, NodeStanding, NodeStatus, ShardsReport, SnapshotProgress};
+use throng_protocol::cluster::{
+    ClusterNodes, Hindrance, NodeStanding, NodeStatus, ShardsReport, SnapshotProgress,
+};
 use throng_protocol::ids::NodeId;
 
 use self::change::Change;
@@ -314,11 +316,8 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     if let Some((what, next)) = hindrance(&seen, node) {
         return Err(Failure::usage(what, name, next));
     }
-    let check = || async {
-        let checked = spare::check(&file, &admin, node).await;
-        checked.map_err(|hindrance| Failure::usage(hindrance.what, &name, hindrance.next))
-    };
-    let model = check().await?;
+    let checked = spare::check(&file, &admin, node).await;
+    let model = checked.map_err(|hindrance| Failure::usage(hindrance.what, &name, hindrance.next))?;
     if dry_run {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
@@ -331,14 +330,17 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Holds);
     }
     // A node takes the peers that it cannot reach for down. The second check then detects a concurrent drain in its place.
-    let is_cut = model.members().into_iter().any(|other| model.is_cut(node, other));
+    // Only nodes that accept such a drain report their cuts.
+    let misses = |health: &NodeHealth| health.unreachable.iter().any(|other| model.runs(*other));
+    let is_cut = model.nodes.get(&node).is_some_and(misses);
     let kept = match is_cut {
         true => admin.drain_unchecked(node).await?,
         false => admin.drain(node).await?,
     };
     admin.remember(&cluster, |_| ());
-    if is_cut {
-        check().await?;
+    if is_cut && let Err(Hindrance { what, .. }) = spare::check(&file, &admin, node).await {
+        let next = "it is drained, but must not be stopped: fix these problems, or restart it later to end the drain";
+        return Err(Failure::new(what, name, next));
     }
     if !kept.is_empty() {
         let shards: Vec<String> = kept.iter().map(ToString::to_string).collect();
