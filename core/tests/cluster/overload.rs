@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use throng_protocol::cluster::{ChannelInfo, Grant, Qualities, Refusal, Request, WORK_LANE, decode_answer};
+use throng_protocol::cluster::{
+    Answer, ChannelInfo, Grant, Qualities, Refusal, Request, WORK_LANE, decode_answer,
+};
 use throng_protocol::code::Code;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::KeptQualities;
@@ -54,6 +56,18 @@ async fn an_expired_request_is_refused_without_being_executed() {
     assert_eq!(edge.history(&hall).await, ["first", "in time"]);
 }
 
+/// Sends a request that must wait in a full queue for as long as an admitted one may.
+async fn send_with_deadline(client: RpcClient, request: Request) -> Option<Answer> {
+    let (began, request) = (Instant::now(), request.encode(client.version()).unwrap());
+    let call = work::send(&client, request, began + Duration::from_secs(60), None).await;
+    let answer = call.unwrap().response().await.unwrap();
+    assert!(
+        began.elapsed() >= Duration::from_millis(750),
+        "a deadline allows a longer wait"
+    );
+    decode_answer(&answer, client.version()).ok()
+}
+
 #[tokio::test]
 async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_first() {
     slow_motion::start();
@@ -94,23 +108,12 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
     ];
     let (writer, reader) = edge.lane(leader, WORK_LANE).await;
     let client = RpcClient::new(writer, reader);
-    let admitted = append(&hall, &grant, 6, "admitted")
-        .encode(client.version())
-        .unwrap();
+    let admitted = append(&hall, &grant, 6, "admitted");
     let sending = async {
         let flood = send(flood);
         until_async("the flood waits", async || proposals().await >= before + FLOOD).await;
         let probes = send(probes);
-        let admitted = tokio::spawn(async move {
-            let began = Instant::now();
-            let call = work::send(&client, admitted, began + Duration::from_secs(60), None).await;
-            let answer = call.unwrap().response().await.unwrap();
-            assert!(
-                began.elapsed() >= Duration::from_millis(750),
-                "a deadline allows a longer wait"
-            );
-            decode_answer(&answer, client.version()).ok()
-        });
+        let admitted = tokio::spawn(send_with_deadline(client, admitted));
         until_async("the probes wait", async || {
             proposals().await >= before + FLOOD + 5
         })

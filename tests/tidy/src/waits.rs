@@ -189,6 +189,26 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the clients and back ends of the scenarios; the time is simulated",
     ),
     (
+        "tests/cluster/src/grey/faults.rs",
+        "the length of a fault, and the window in which goodput is measured",
+    ),
+    (
+        "tests/cluster/src/grey/recording.rs",
+        "the interval between scrapes",
+    ),
+    (
+        "tests/cluster/src/grey/symptoms.rs",
+        "the delay of a pre-send hook is the fault itself; paces reconnects, and polls the status before a deadline",
+    ),
+    (
+        "tests/cluster/src/grey/why.rs",
+        "the injected delay is the fault itself",
+    ),
+    (
+        "tests/cluster/src/throttle.rs",
+        "the duty cycle of the CPU throttle",
+    ),
+    (
         "tests/cluster/src/planes.rs",
         "the length of an outage is the fault itself",
     ),
