@@ -10,7 +10,7 @@ impl Upstream {
     pub fn link_stats(&self) -> Vec<LinkStats> {
         let stats = |node| LinkStats {
             node,
-            reached: self.is_reached(node) && self.via(node).is_none(),
+            reached: self.is_reached(node),
             via: self.via(node),
             path: self.pool.path(PeerId::Core(node)).unwrap_or_default(),
         };
