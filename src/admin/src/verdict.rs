@@ -215,7 +215,14 @@ impl Seen {
     pub fn core_problems(&self, node: u64) -> Vec<String> {
         let cores = self.cores.iter().filter(|core| core.id != node);
         cores
-            .flat_map(|core| [waits(core), stopped(core), self.behind(core)])
+            .flat_map(|core| {
+                [
+                    waits(core),
+                    stopped(core),
+                    self.behind(core),
+                    self.slow_disk_problem(NodeId(core.id)),
+                ]
+            })
             .flatten()
             .collect()
     }
@@ -297,7 +304,9 @@ impl Seen {
             ));
         }
         let them = if silent.len() == 1 { "it" } else { "them" };
-        let which = if unled == shards {
+        let which = if self.has_stalled_disk() {
+            format!("{unled} of {shards} shards have no working quorum")
+        } else if unled == shards {
             format!("none of the {shards} shards has a leader")
         } else {
             format!("{unled} of {shards} shards have no leader")
@@ -305,7 +314,7 @@ impl Seen {
         let strangers = self.cores.iter().filter(|core| core.stranger.is_some()).count();
         match (unled, silent.len()) {
             (0, 0) => None,
-            (_, 0) if strangers > 0 => Some(which),
+            (_, 0) if strangers > 0 || self.has_stalled_disk() => Some(which),
             (0, _) => {
                 let then = match model.tolerated_failures() {
                     0 => "one more failure loses the quorum".to_owned(),
@@ -470,7 +479,7 @@ mod tests {
     use throng_protocol::ids::ShardId;
 
     use super::*;
-    use crate::about::Certificate;
+    use crate::about::{Certificate, Symptom};
 
     const READY: Health = Health::Told {
         missing: None,
@@ -533,6 +542,29 @@ mod tests {
             let verdict = seen.verdict();
             assert_eq!((verdict.serves, &*verdict.text), (serves, text), "{seen:?}");
             assert_eq!(verdict.problems.join("; "), problem, "{seen:?}");
+        }
+    }
+
+    #[test]
+    fn a_stalled_disk_and_a_stopped_node_leave_no_quorum() {
+        let mut seen = seen([None, Some(3), Some(3)], &[READY]);
+        for replica in &mut seen.cores[1].status.as_mut().unwrap().shards {
+            replica.failed = Some(ShardStatus::waiting(DISK_STALLED));
+        }
+        let Verdict { text, problems, .. } = seen.verdict();
+        assert_eq!(text, "nothing is served:");
+        let expected = "4 of 4 shards have no working quorum, and core-1 does not answer";
+        assert!(problems[1].starts_with(expected), "{problems:?}");
+    }
+
+    #[test]
+    fn an_edge_relies_on_a_relay_only_if_it_has_no_other_direct_path() {
+        let mut seen = seen([Some(1); 3], &[READY]);
+        for (core, expected) in [("core-2", [false; 3]), ("core-3", [true, false, false])] {
+            let (core, via) = (core.to_owned(), "core-1".to_owned());
+            seen.edges[0].about.symptoms.push(Symptom::Relayed { core, via });
+            let relies = |node| seen.edge_relying_on(&seen.model(), NodeId(node)).is_some();
+            assert_eq!([1, 2, 3].map(relies), expected);
         }
     }
 

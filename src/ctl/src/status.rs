@@ -276,7 +276,7 @@ fn node_line(core: &Core, seen: &Seen, model: &Model) -> NodeLine {
             .declared
             .as_ref()
             .map(|report| RoleFields::of(&report.placement, NodeId(core.id))),
-        safety: NodeSafety::of(model, NodeId(core.id)),
+        safety: NodeSafety::of(seen, model, NodeId(core.id)),
     }
 }
 

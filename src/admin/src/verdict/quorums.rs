@@ -23,11 +23,20 @@ impl Seen {
     /// The model of the cluster.
     pub fn model(&self) -> Model {
         let report = self.declared.clone().unwrap_or_else(|| self.assumed_map());
+        // A quorum should not come to need a slow disk. If most disks are slow, it does anyway.
+        let mut slow = self.slow_disks();
+        if 2 * slow.len() >= self.cores.len() {
+            slow.clear();
+        }
         let nodes = self.cores.iter().filter_map(|core| {
             let (node, status) = (NodeId(core.id), core.status.as_ref()?);
             let mut health = NodeHealth::of(&report, status, self.directories.get(&node));
             // A replica that knows no leader cannot tell how far it is behind.
-            for replica in status.shards.iter().filter(|replica| replica.leader.is_none()) {
+            for replica in status
+                .shards
+                .iter()
+                .filter(|replica| replica.leader.is_none() || slow.contains_key(&node))
+            {
                 health.faults.entry(replica.shard).or_insert(Fault::Lagging);
             }
             Some((node, health))
@@ -107,8 +116,8 @@ impl Seen {
                 *leaders.entry(replica.shard).or_default() |= replica.leader.is_some();
             }
         }
-        if self.placed().is_some() {
-            // Replicas name their leader for some seconds after its quorum is lost.
+        if self.placed().is_some() || self.has_stalled_disk() {
+            // Replicas name their leader for some seconds after its quorum is lost, and for good if a stalled node acks its heartbeats.
             for (shard, is_led) in &mut leaders {
                 *is_led &= model.has_quorum(*shard);
             }

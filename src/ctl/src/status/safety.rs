@@ -56,11 +56,11 @@ struct Erasures {
 }
 
 impl NodeSafety {
-    pub fn of(model: &Model, node: NodeId) -> Self {
+    pub fn of(seen: &Seen, model: &Model, node: NodeId) -> Self {
         Self {
             state: model.state(node),
             zone: model.report.placement.zones.get(&node).cloned(),
-            may_fail: model.may_fail(&[node]),
+            may_fail: model.may_fail(&[node]) && seen.edge_relying_on(model, node).is_none(),
         }
     }
 
