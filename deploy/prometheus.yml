@@ -45,7 +45,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} do not advance"
-          description: "Run throng ctl status, and check this node's disk and network. If its disk hangs, restart or replace this node. Stop no other core node of these shards."
+          description: "Run throng ctl status, and check this node's disk and network. If its disk hangs, repair it or replace this node. Stop no other core node of these shards."
       - alert: ThrongDiskStalled
         expr: |-
           throng_core_disk_stalled == 1
@@ -54,7 +54,7 @@ groups:
           severity: critical
         annotations:
           summary: "the disk of {{ $labels.instance }} hangs"
-          description: "Repair the disk, or restart or replace this node, and stop no other core node. If several nodes are affected, check the storage that they share."
+          description: "Repair the disk or replace this node, and stop no other core node. If several nodes are affected, check the storage that they share."
       - alert: ThrongNodeHalted
         expr: |-
           throng_core_halted == 1

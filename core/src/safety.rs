@@ -24,9 +24,8 @@ pub(crate) const REFILLING: &str = "this node started with an empty store and ha
 
 /// The wait reason of all replicas of a node whose fsync hangs.
 #[doc(hidden)]
-pub const DISK_STALLED: &str = "this node's disk is stalled: an fsync has not returned for seconds. The node counts as failed, so stop no \
-                                other core node. Repair the disk; if `throng ctl status` says that this node may fail, you can also \
-                                restart or replace it";
+pub const DISK_STALLED: &str = "its disk is stalled: an fsync has not returned for seconds, so the node counts as failed. Stop no other \
+                                core node, and repair the disk or replace the node. A restart does not help while the disk hangs";
 
 /// A cluster as one observer sees it.
 #[derive(Debug, Clone, Default)]
