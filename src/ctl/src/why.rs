@@ -303,7 +303,7 @@ fn listing_text(Listing { messages, omitted }: &Listing) -> String {
 fn advice(stage: Stage) -> &'static str {
     match stage {
         Stage::Retries => {
-            "The sender's earlier attempts were lost, delayed or refused. Check its network and rate limits, and whether the shard had a leader."
+            "Earlier attempts were lost, delayed or refused. If other senders were late too, the shard had no working quorum; otherwise check this sender's network and rate limits."
         }
         Stage::Queue => {
             "It waited before its proposal. Check the overloads in `throng ctl status`, the leader's CPU and the link to it."
