@@ -216,12 +216,9 @@ impl Seen {
         let cores = self.cores.iter().filter(|core| core.id != node);
         cores
             .flat_map(|core| {
-                [
-                    waits(core),
-                    stopped(core),
-                    self.behind(core),
-                    self.slow_disk_problem(NodeId(core.id)),
-                ]
+                let slow = Some(NodeId(core.id)).filter(|id| self.has_avoidable_disk(*id));
+                let slow = slow.and_then(|id| self.slow_disk_problem(id));
+                [waits(core), stopped(core), self.behind(core), slow]
             })
             .flatten()
             .collect()
@@ -488,7 +485,7 @@ mod tests {
     };
 
     /// Three core nodes with four shards. `cores` is the leader that each node reports: 0 for none, `None` if the node is down.
-    fn seen(cores: [Option<u64>; 3], edges: &[Health]) -> Seen {
+    pub(super) fn seen(cores: [Option<u64>; 3], edges: &[Health]) -> Seen {
         let status = |leader: u64| {
             let shard = |shard| ShardStatus {
                 shard: ShardId(shard),

@@ -13,12 +13,18 @@ const SLOW_DISK_MS: u64 = 300;
 
 impl Seen {
     /// The nodes with a slow disk, each with its latency in milliseconds.
-    pub(super) fn slow_disks(&self) -> BTreeMap<NodeId, u64> {
+    fn slow_disks(&self) -> BTreeMap<NodeId, u64> {
         let latencies = self
             .directories
             .iter()
             .filter_map(|(node, directory)| Some((*node, directory.overview.as_ref()?.disk_latency_ms)));
         latencies.filter(|(_, ms)| *ms >= SLOW_DISK_MS).collect()
+    }
+
+    /// Whether the node has a slow disk that a quorum should not come to need. If most disks are slow, it needs one anyway.
+    pub(super) fn has_avoidable_disk(&self, node: NodeId) -> bool {
+        let slow = self.slow_disks();
+        slow.contains_key(&node) && 2 * slow.len() < self.cores.len()
     }
 
     pub(super) fn has_stalled_disk(&self) -> bool {
@@ -58,5 +64,26 @@ impl Seen {
         };
         let relies = |edge: &&Edge| !others.is_empty() && others.iter().all(|other| is_relayed(edge, other));
         self.edges.iter().find(relies)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::{NodeDirectory, NodeOverview};
+
+    use super::*;
+    use crate::verdict::tests::seen;
+
+    #[test]
+    fn a_slow_disk_counts_as_failed_unless_most_disks_are_slow() {
+        let mut seen = seen([Some(1); 3], &[]);
+        for (slow, core_1_may_fail) in [(3, false), (2, true)] {
+            let (mut directory, mut overview) = (NodeDirectory::default(), NodeOverview::default());
+            overview.disk_latency_ms = SLOW_DISK_MS;
+            directory.overview = Some(overview);
+            seen.directories.insert(NodeId(slow), directory);
+            assert_eq!(seen.model().may_fail(&[NodeId(1)]), core_1_may_fail);
+            assert_eq!(seen.core_problems(1).is_empty(), core_1_may_fail);
+        }
     }
 }

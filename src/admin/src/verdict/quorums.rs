@@ -23,11 +23,6 @@ impl Seen {
     /// The model of the cluster.
     pub fn model(&self) -> Model {
         let report = self.declared.clone().unwrap_or_else(|| self.assumed_map());
-        // A quorum should not come to need a slow disk. If most disks are slow, it does anyway.
-        let mut slow = self.slow_disks();
-        if 2 * slow.len() >= self.cores.len() {
-            slow.clear();
-        }
         let nodes = self.cores.iter().filter_map(|core| {
             let (node, status) = (NodeId(core.id), core.status.as_ref()?);
             let mut health = NodeHealth::of(&report, status, self.directories.get(&node));
@@ -35,7 +30,7 @@ impl Seen {
             for replica in status
                 .shards
                 .iter()
-                .filter(|replica| replica.leader.is_none() || slow.contains_key(&node))
+                .filter(|replica| replica.leader.is_none() || self.has_avoidable_disk(node))
             {
                 health.faults.entry(replica.shard).or_insert(Fault::Lagging);
             }
