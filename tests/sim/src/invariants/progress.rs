@@ -28,13 +28,24 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 )
         })
     };
-    for (.., send) in run.all_sends() {
-        let has_failed = matches!(send.answer(), Some(Answer::Refused { code, .. })
-            if Code::from_number(*code).is_none_or(|code| code.class() == Class::Retryable));
-        if has_failed
+    // A sender's messages to one channel are committed one by one, so on a slow disk the deadline can pass in a queue that moves.
+    let is_queued = |send: &Asked, channel| {
+        run.all_sends().any(|((other_channel, ..), _, earlier)| {
+            (earlier.client, other_channel) == (send.client, channel)
+                && earlier.at_us <= send.at_us
+                && !has_failed(earlier)
+                && (send.at_us..send.answered_us()).contains(&earlier.answered_us())
+        })
+    };
+    let is_disk_slow = events
+        .iter()
+        .any(|event| matches!(event.what, What::DiskSlow { .. }));
+    for ((channel, ..), _, send) in run.all_sends() {
+        if has_failed(send)
             && send.at_us >= recovered_us
             && send.answered_us() < run.liveness_us
             && !is_own_fault(send)
+            && !(is_disk_slow && is_queued(send, channel))
         {
             let text = format!(
                 "{} got no ack for {:?}, although a healthy quorum was connected",
@@ -44,6 +55,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// Whether the send ended without a final answer: at its client's deadline, or with a retryable error.
+fn has_failed(send: &Asked) -> bool {
+    matches!(send.answer(), Some(Answer::Refused { code, .. })
+        if Code::from_number(*code).is_none_or(|code| code.class() == Class::Retryable))
 }
 
 #[cfg(test)]
@@ -66,6 +83,24 @@ mod tests {
                 .into_iter()
                 .for_each(|what| story.event(Host::Client(D1), what));
             story.refused(D1, op, UNAVAILABLE, true);
+            assert_eq!(story.check_with(check).is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn a_send_may_fail_behind_its_senders_earlier_ones_only_on_a_slow_disk() {
+        for (is_slow, is_acked, holds) in [(true, true, true), (true, false, false), (false, true, false)] {
+            let mut story = Story::new();
+            story.event(Host::World, What::HealthyQuorum { recovery_ms: 0 });
+            if is_slow {
+                story.event(Host::World, What::DiskSlow { ms: 400 });
+            }
+            let (first, second) = (story.send(D1, 1), story.send(D1, 2));
+            if is_acked {
+                story.acked(D1, first, 1, false);
+            }
+            story.wait(1);
+            story.refused(D1, second, UNAVAILABLE, true);
             assert_eq!(story.check_with(check).is_ok(), holds);
         }
     }
