@@ -560,8 +560,10 @@ mod tests {
         for (core, expected) in [("core-2", [false; 3]), ("core-3", [true, false, false])] {
             let (core, via) = (core.to_owned(), "core-1".to_owned());
             seen.edges[0].about.symptoms.push(Symptom::Relayed { core, via });
-            let relies = |node| seen.edge_relying_on(&seen.model(), NodeId(node)).is_some();
+            let relies = |node| seen.edge_relying_on(&seen.model(), &[NodeId(node)]).is_some();
             assert_eq!([1, 2, 3].map(relies), expected);
+            let zone = [NodeId(1), NodeId(3)];
+            assert!(seen.edge_relying_on(&seen.model(), &zone).is_some());
         }
     }
 

@@ -32,6 +32,12 @@ impl Seen {
             .any(|(_, replica)| replica.waits() == Some(DISK_STALLED))
     }
 
+    /// Whether this node reports that its disk is stalled.
+    pub fn is_disk_stalled(&self, node: NodeId) -> bool {
+        self.replicas()
+            .any(|(core, replica)| core == node && replica.waits() == Some(DISK_STALLED))
+    }
+
     pub(super) fn slow_disk_problem(&self, node: NodeId) -> Option<String> {
         let ms = *self.slow_disks().get(&node)?;
         Some(format!(
@@ -54,13 +60,15 @@ impl Seen {
         disks.chain(cuts).collect()
     }
 
-    /// An edge that reaches all other running core nodes only through `node`, and so would lose the whole core with it.
-    pub fn edge_relying_on(&self, model: &Model, node: NodeId) -> Option<&Edge> {
+    /// An edge that reaches all other running core nodes only through `nodes`, and so would lose the whole core with them.
+    pub fn edge_relying_on(&self, model: &Model, nodes: &[NodeId]) -> Option<&Edge> {
         let mut others = model.members();
-        others.retain(|other| *other != node && model.runs(*other));
+        others.retain(|other| !nodes.contains(other) && model.runs(*other));
         let is_relayed = |edge: &Edge, other: &NodeId| {
-            let (core, via) = (format!("core-{other}"), format!("core-{node}"));
-            edge.about.symptoms.contains(&Symptom::Relayed { core, via })
+            nodes.iter().any(|node| {
+                let (core, via) = (format!("core-{other}"), format!("core-{node}"));
+                edge.about.symptoms.contains(&Symptom::Relayed { core, via })
+            })
         };
         let relies = |edge: &&Edge| !others.is_empty() && others.iter().all(|other| is_relayed(edge, other));
         self.edges.iter().find(relies)

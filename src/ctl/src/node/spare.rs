@@ -28,7 +28,7 @@ pub async fn check(file: &ClusterFile, admin: &Admin, node: NodeId) -> Result<Mo
     loop {
         let all = look(file, admin).await;
         let (seen, mut model) = (all.settled().shared_with(node), all.model());
-        if let Some(edge) = all.edge_relying_on(&model, node) {
+        if let Some(edge) = all.edge_relying_on(&model, &[node]) {
             return Err(refused(vec![format!(
                 "{} has no direct path to any other core node",
                 edge.name

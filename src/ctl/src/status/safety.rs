@@ -55,12 +55,17 @@ struct Erasures {
     oldest_age_seconds: u64,
 }
 
+/// Whether every shard keeps a quorum without these nodes, and every edge a path to the core.
+fn may_fail(seen: &Seen, model: &Model, nodes: &[NodeId]) -> bool {
+    model.may_fail(nodes) && seen.edge_relying_on(model, nodes).is_none()
+}
+
 impl NodeSafety {
     pub fn of(seen: &Seen, model: &Model, node: NodeId) -> Self {
         Self {
             state: model.state(node),
             zone: model.report.placement.zones.get(&node).cloned(),
-            may_fail: model.may_fail(&[node]) && seen.edge_relying_on(model, node).is_none(),
+            may_fail: may_fail(seen, model, &[node]),
         }
     }
 
@@ -86,7 +91,7 @@ impl Safety {
         let overviews = || running().filter_map(|(_, directory)| directory.overview.as_ref());
         let zone = |(zone, nodes): (&Region, Vec<NodeId>)| Zone {
             zone: zone.clone(),
-            may_fail: model.may_fail(&nodes),
+            may_fail: may_fail(seen, model, &nodes),
             nodes,
         };
         let moves = model
