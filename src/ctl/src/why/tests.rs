@@ -157,7 +157,9 @@ fn a_missing_record_is_not_taken_for_a_fast_message() {
     ] {
         let unrecorded = text(&logs(core.clone(), log(&[])), 0);
         assert!(unrecorded.contains(expected), "{unrecorded}");
-        assert!(text(&logs(core, log(&[delivery(900, 901)])), 0).contains("was unattributed at edge-1"));
+        let late = text(&logs(core, log(&[delivery(900, 901), send(0, 890, 880)])), 0);
+        assert!(late.contains("was unattributed at edge-1"), "{late}");
+        assert_eq!(late.matches("\nunattributed").count(), 1, "{late}");
     }
 }
 

@@ -151,8 +151,21 @@ impl Timeline {
     }
 
     fn add(&mut self, stage: Stage, process: &str, ms: u32) {
-        let process = process.to_owned();
-        self.stages.push(StageTime { stage, process, ms });
+        // An edge's feed and ack overlap, so if both are unattributed, the longer one stands for the two.
+        let same = |time: &&mut StageTime| time.stage == Stage::Unattributed && time.process == process;
+        match self
+            .stages
+            .iter_mut()
+            .find(same)
+            .filter(|time| time.stage == stage)
+        {
+            Some(time) => time.ms = time.ms.max(ms),
+            None => self.stages.push(StageTime {
+                stage,
+                process: process.to_owned(),
+                ms,
+            }),
+        }
     }
 }
 
