@@ -2,7 +2,7 @@
 //!
 //! Shards are checked one after the other, so a node reads one shard at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,6 +24,8 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// How long a replica that has not reached the entry may stay without progress.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
+
+const NO_PROGRESS: &str = "the replica does not advance";
 
 /// The first and the longest pause between two polls of a replica.
 const POLL_PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
@@ -76,7 +78,7 @@ pub async fn run(cluster: &Path, json: bool) -> Result<Exit, Failure> {
     }
     let mut check = Check {
         admin: &admin,
-        unreachable: BTreeSet::new(),
+        skipped: BTreeMap::new(),
     };
     let (shards, mut problems) = check.all().await?;
     problems.extend(shards.iter().filter_map(divergence));
@@ -99,8 +101,8 @@ pub async fn run(cluster: &Path, json: bool) -> Result<Exit, Failure> {
 
 struct Check<'a> {
     admin: &'a Admin,
-    /// The nodes that timed out, which are not queried again.
-    unreachable: BTreeSet<NodeId>,
+    /// The nodes that timed out or whose disk is stalled, with that reason. They are not queried again.
+    skipped: BTreeMap<NodeId, &'static str>,
 }
 
 impl Check<'_> {
@@ -180,10 +182,7 @@ impl Check<'_> {
                     }
                     Err(Missing::Missed(error)) => replica.error = Some(error),
                     Err(Missing::Unavailable(error)) => {
-                        if error == Admin::NO_ANSWER {
-                            self.unreachable.insert(node.id);
-                        }
-                        replica.error = Some(error);
+                        replica.error = Some(self.explain(node.id, error).await)
                     }
                 }
                 replicas.push(replica);
@@ -197,10 +196,23 @@ impl Check<'_> {
         }
     }
 
+    /// Returns why a node has no digest. If the cause affects all its shards, the node is skipped from now on.
+    async fn explain(&mut self, node: NodeId, error: String) -> String {
+        let cause = if error == Admin::NO_ANSWER {
+            Admin::NO_ANSWER
+        } else if error == NO_PROGRESS && look(self.admin.file(), self.admin).await.is_disk_stalled(node) {
+            "its disk is stalled"
+        } else {
+            return error;
+        };
+        self.skipped.insert(node, cause);
+        cause.to_owned()
+    }
+
     /// Polls a replica until it has the number of its records and their hash.
     async fn replica(&self, node: &NodeInfo, shard: ShardId, index: u64) -> Result<(u64, String), Missing> {
-        if self.unreachable.contains(&node.id) {
-            return Err(Missing::Unavailable(Admin::NO_ANSWER.to_owned()));
+        if let Some(cause) = self.skipped.get(&node.id) {
+            return Err(Missing::Unavailable((*cause).to_owned()));
         }
         let (mut pause, mut progress) = (POLL_PAUSE.0, (0, Instant::now()));
         loop {
@@ -212,7 +224,7 @@ impl Check<'_> {
                 DigestReply::Missed(reason) => return Err(Missing::Missed(reason)),
                 DigestReply::Behind(applied) if applied > progress.0 => progress = (applied, Instant::now()),
                 DigestReply::Behind(_) if progress.1.elapsed() > PROGRESS_TIMEOUT => {
-                    return Err(Missing::Unavailable("the replica does not advance".to_owned()));
+                    return Err(Missing::Unavailable(NO_PROGRESS.to_owned()));
                 }
                 _ => {}
             }

@@ -89,6 +89,9 @@ pub(super) async fn sick_leader(case: Case, trial: &mut Trial<'_>) -> Result<()>
         );
         trial.check(stage.delivered(killed + TIMELY).await);
     }
+    if case == Case::HungLeader {
+        trial.check(check_verify_names_disk(&stage).await);
+    }
     stage.heal().await?;
     // The node is healthy again if it can lead, and the others can be spared.
     let args = [
@@ -103,6 +106,16 @@ pub(super) async fn sick_leader(case: Case, trial: &mut Trial<'_>) -> Result<()>
         trial.check(stage.check_drain(1).await);
     }
     stage.audit(trial).await
+}
+
+async fn check_verify_names_disk(stage: &Stage) -> Result<()> {
+    let output = stage.ctl.output(&["verify", "--live"]).await?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    ensure!(
+        printed.contains("its disk is stalled") && !printed.contains("does not advance"),
+        "`verify --live` does not name the stalled disk: {printed}"
+    );
+    Ok(())
 }
 
 /// Injects the fault into the first node, and waits until other nodes lead all shards.
