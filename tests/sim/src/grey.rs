@@ -20,8 +20,9 @@ pub(crate) const HUNG_MS: u64 = 3_600_000;
 const ONSET: RangeInclusive<Us> = 500_000..=2_000_000;
 /// The fsync latency of slow survivors. A send that waits for a few of them still meets its client's deadline.
 const SLOW_MS: RangeInclusive<u64> = 350..=450;
-/// How long the detection of a fault, an election and the clients' retries may take together.
-const RECOVERY_MS: u64 = 5_000;
+/// The time after which a new send must meet its deadline. It has to be short: a leader that never steps down still loses its
+/// connections, and with them its shards, after seven seconds.
+const RECOVERY_MS: u64 = 3_000;
 
 /// Whether a seed has a lasting fault. None of these has rate limits or a far region: with either, a burst of sends can outlast its
 /// client's deadline without any fault.
