@@ -28,13 +28,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 )
         })
     };
-    // A sender's messages to one channel are committed one by one, so on a slow disk the deadline can pass in a queue that moves.
+    // The workload exceeds what a slow disk can commit, so there a deadline can pass in a queue. The channel must still make progress.
     let is_queued = |send: &Asked, channel| {
-        run.all_sends().any(|((other_channel, ..), _, earlier)| {
-            (earlier.client, other_channel) == (send.client, channel)
-                && earlier.at_us <= send.at_us
-                && !has_failed(earlier)
-                && (send.at_us..send.answered_us()).contains(&earlier.answered_us())
+        run.all_sends().any(|((other_channel, ..), _, other)| {
+            other_channel == channel
+                && matches!(other.answer(), Some(Answer::Acked { .. }))
+                && (send.at_us..send.answered_us()).contains(&other.answered_us())
         })
     };
     let is_disk_slow = events
@@ -88,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_send_may_fail_behind_its_senders_earlier_ones_only_on_a_slow_disk() {
+    fn a_send_may_fail_in_a_queue_that_moves_only_on_a_slow_disk() {
         for (is_slow, is_acked, holds) in [(true, true, true), (true, false, false), (false, true, false)] {
             let mut story = Story::new();
             story.event(Host::World, What::HealthyQuorum { recovery_ms: 0 });
