@@ -4,6 +4,8 @@
 //! independent. A command in flight when the connection ends is resent on the next one with the same
 //! `client_message_id` and `first_attempt_ms`, which is safe because operations are idempotent.
 
+mod outbox;
+
 use std::collections::VecDeque;
 
 use super::ordering::{OrderingKey, OwnMarks};
@@ -67,6 +69,8 @@ enum State {
     Backoff,
     /// Timed out while in flight. It blocks its ordering keys until the response arrives or the connection ends.
     Abandoned,
+    /// A queued send that was refused as too old. It blocks its channel until the shell renews or cancels it.
+    TooOld,
 }
 
 #[derive(Debug)]
@@ -81,6 +85,10 @@ struct Operation {
     tried: bool,
     first_attempt_ms: Option<u64>,
     last: Option<Refusal>,
+    /// See [`ClientMachine::queue_send`].
+    is_queued: bool,
+    /// The attempt in flight is the last one.
+    is_cancelled: bool,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +104,10 @@ pub(super) struct Operations {
     /// The ends of the waits after `overloaded` that have outlasted their commands, by request name and group. They apply to the next such requests,
     /// because views and background tasks repeat a command that has timed out.
     held_until_ms: VecMap<(&'static str, Option<GroupId>), u64>,
+    /// The number of queued sends, which do not count against `operations_max`.
+    queued: usize,
+    /// The commands in [`State::TooOld`] that the shell has not polled.
+    too_old: VecSet<OpId>,
 }
 
 impl Operations {
@@ -184,6 +196,8 @@ impl Operations {
         let operation = self.all.remove(&op)?;
         self.ready.remove(&op);
         self.refused.remove(&op);
+        self.too_old.remove(&op);
+        self.queued -= usize::from(operation.is_queued);
         for key in &operation.ordering_keys {
             let Some(queue) = self.queues.get_mut(key) else {
                 continue;
@@ -252,7 +266,7 @@ impl ClientMachine {
 
     /// Whether there is capacity for another command.
     pub fn has_room(&self) -> bool {
-        self.operations.all.len() < self.config.operations_max
+        self.operations.all.len() - self.operations.queued < self.config.operations_max
     }
 
     /// The number of requests that have been sent and await a response.
@@ -260,18 +274,21 @@ impl ClientMachine {
         self.in_flight.len()
     }
 
-    pub(super) fn command(&mut self, now_ms: u64, mut task: Task) -> Result<OpId, CommandError> {
+    pub(super) fn command(&mut self, now_ms: u64, task: Task) -> Result<OpId, CommandError> {
         if !self.has_room() {
             return Err(CommandError::QueueFull(self.config.operations_max));
         }
-        self.operations.last_id += 1;
-        let op = OpId(self.operations.last_id);
         let timeout_ms = match &task {
             Task::Ask(Request::Signal(_)) => SIGNAL_DEADLINE_MS.min(self.config.request_deadline_ms),
             Task::Ask(Request::Send(_)) => self.sends_wait_ms,
             _ => self.config.request_deadline_ms,
         };
-        let deadline_ms = now_ms.saturating_add(timeout_ms);
+        Ok(self.add_operation(task, now_ms.saturating_add(timeout_ms)))
+    }
+
+    fn add_operation(&mut self, mut task: Task, deadline_ms: u64) -> OpId {
+        self.operations.last_id += 1;
+        let op = OpId(self.operations.last_id);
         self.operations.follow_own_marks(&mut task);
         let ordering_keys = self.operations.ordering_keys_for(&task);
         for ordering_key in &ordering_keys {
@@ -289,10 +306,12 @@ impl ClientMachine {
             tried: false,
             first_attempt_ms: None,
             last: None,
+            is_queued: false,
+            is_cancelled: false,
         };
         self.operations.all.insert(op, operation);
         self.timers.insert((deadline_ms, Timer::Deadline(op)));
-        Ok(op)
+        op
     }
 
     pub(super) fn begin(&mut self, now_ms: u64, op: OpId) -> OpId {
@@ -386,6 +405,12 @@ impl ClientMachine {
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return;
         };
+        if operation.is_queued && !operation.is_cancelled && error.known_code() == Some(Code::RetryTooOld) {
+            operation.state = State::TooOld;
+            self.operations.refused.remove(&op);
+            self.operations.too_old.insert(op);
+            return;
+        }
         let is_last = operation.task.is_signal() || error.outlasts(now_ms, operation.deadline_ms);
         if operation.state == State::Abandoned || error.class == Class::Fatal || is_last {
             // An idempotency conflict proves that no attempt of this message was stored.
@@ -401,6 +426,9 @@ impl ClientMachine {
         operation.state = State::Backoff;
         let wait_ms = self.jitter.wait_after(&error, &mut operation.attempts);
         operation.last = Some(Refusal { error, at_ms: now_ms });
+        if operation.is_cancelled {
+            return self.operation_deadline(now_ms, op);
+        }
         self.operations.refused.insert(op);
         self.timers.insert((now_ms + wait_ms, Timer::Retry(op)));
     }
@@ -412,7 +440,7 @@ impl ClientMachine {
         };
         match operation.state {
             State::Abandoned => self.answer(op, Ok(Answer::Done)),
-            _ if operation.task.is_signal() => {
+            _ if operation.task.is_signal() || operation.is_cancelled => {
                 let (attempted, last) = (true, None);
                 self.answer(op, Err(RequestError::Deadline { attempted, last }));
             }

@@ -13,6 +13,7 @@ mod moderation;
 mod notifications;
 mod opens;
 mod ordering;
+mod outbox;
 mod rate_limits;
 mod retention;
 mod rights;
