@@ -24,10 +24,11 @@
 //!
 //! The timeline is independent of clocks, connections and users, and evicts only between skipped ranges
 //! ([`Timeline::skip`]): it even keeps changes to messages that are not loaded. A long-running application
-//! should evict old entries with [`Timeline::forget_before`].
+//! should evict old entries with [`Timeline::forget_before`], or use a chat with a window.
 
 mod absence;
 mod annotations;
+mod eviction;
 mod indexes;
 mod reactions;
 mod skips;
@@ -99,8 +100,11 @@ pub struct Timeline {
     hidden: BTreeSet<Seq>,
     /// Ascending; at most `SKIPPED_RANGES_MAX`.
     skipped: Vec<SkippedRange>,
-    /// Spans the entries that were evicted between skipped ranges, with the highest version among them.
+    /// The versions of the changed messages that were evicted; at most `EVICTED_VERSIONS_MAX`.
+    evicted_versions: VecMap<Seq, Seq>,
+    /// Summarises those that did not fit: their span, and the highest version.
     evicted: Option<Held>,
+    is_windowed: bool,
     /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
     recent_pages: Vec<(Seq, Seq)>,
     /// The ranges that need not be loaded; at most `PUBLICATION_RUNS_MAX`. They have only publications or, with `index`, no further
@@ -244,6 +248,7 @@ impl Timeline {
             Some(held) if !replaces(held, entry) => {}
             _ => drop(self.messages.insert(seq, entry.clone())),
         }
+        self.evicted_versions.remove(&seq);
         let is_newer = version < Some(entry.version);
         if is_hole && is_newer {
             self.extras.remove(&seq);

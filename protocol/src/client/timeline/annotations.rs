@@ -138,6 +138,14 @@ impl Timeline {
         }
     }
 
+    /// The annotations of a cached message; `None` if its source has dropped them.
+    pub(super) fn known_annotations(&self, seq: Seq) -> Option<Annotations> {
+        match self.extras.get(&seq) {
+            Some(extras) => (!extras.is_outdated).then(|| extras.annotations.clone()),
+            None => Some(Annotations::default()),
+        }
+    }
+
     /// Whether another copy of the same version may add annotations: an older store or edge has dropped them.
     pub(super) fn may_lack_annotations(&self, seq: Seq) -> bool {
         let extras = self.extras.get(&seq);

@@ -10,7 +10,7 @@
 //! [`SKIPPED_RANGES_MAX`], old islands are evicted and their neighbouring ranges merge. The timeline does not
 //! know the scroll position, so it spares the islands at the most recently loaded pages.
 
-use super::{Held, NotLoaded, Timeline};
+use super::{NotLoaded, Timeline};
 use crate::frames::message::{SkipReason, Skipped};
 use crate::model::ids::{Position, Seq};
 
@@ -204,39 +204,21 @@ impl Timeline {
 
     /// Spares the messages of an index: their range is no gap, so nothing would load them again.
     fn evict(&mut self, mut from: Seq, to: Seq) {
-        while self.index.is_some()
-            && from <= to
-            && let Some((&kept, _)) = self
+        let mut ranges = Vec::new();
+        if self.index.is_some() && from <= to {
+            for (&kept, _) in self
                 .messages
                 .range(from..=to)
-                .find(|(_, entry)| self.lists(entry))
-        {
-            self.evict_all(from, Seq(kept.0.saturating_sub(1)));
-            from = kept.next();
+                .filter(|(_, entry)| self.lists(entry))
+            {
+                ranges.push((from, Seq(kept.0.saturating_sub(1))));
+                from = kept.next();
+            }
+        } else if self.is_windowed {
+            // Its runs of replies also span other messages.
+            self.replies.remove(from, to);
         }
-        self.evict_all(from, to);
-    }
-
-    fn evict_all(&mut self, from: Seq, to: Seq) {
-        if from > to {
-            return;
-        }
-        let since = Seq(0);
-        let evicted = self.evicted.get_or_insert(Held { from, to, since });
-        (evicted.from, evicted.to) = (evicted.from.min(from), evicted.to.max(to));
-        while let Some((&seq, message)) = self.messages.range(from..=to).next() {
-            evicted.since = evicted.since.max(message.version);
-            self.messages.remove(&seq);
-            self.extras.remove(&seq);
-        }
-        self.pending.retain(|(_, seq), _| !(from..=to).contains(seq));
-        self.stretches.remove(from, to);
-    }
-
-    /// Whether entries read at `head` may lack a change that was applied to an evicted message. That change
-    /// still counts as known, so nothing would correct them.
-    pub(super) fn predates_eviction(&self, from: Seq, to: Seq, head: Seq) -> bool {
-        self.evicted
-            .is_some_and(|evicted| head < evicted.since && from <= evicted.to && evicted.from <= to)
+        ranges.push((from, to));
+        self.evict_ranges(&ranges);
     }
 }

@@ -136,6 +136,14 @@ impl Stretches {
         self.merge();
     }
 
+    /// Advances each range's `since` as far as the log is loaded, so that it no longer depends on the later ranges.
+    pub(super) fn record_known(&mut self) {
+        for Held { from, to, since } in self.within(Seq(0), Seq(u64::MAX)) {
+            let since = self.known(since);
+            self.0.insert(from, Stretch { to, since });
+        }
+    }
+
     /// Evicts `from..=to`.
     pub(super) fn remove(&mut self, from: Seq, to: Seq) {
         self.split_before(from);

@@ -1,5 +1,6 @@
 mod absence;
 mod annotations;
+mod eviction;
 mod indexes;
 mod skips;
 mod versions;

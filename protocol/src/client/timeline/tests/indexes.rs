@@ -96,3 +96,28 @@ fn eviction_neither_loses_a_reply_nor_lets_a_late_page_restore_a_recalled_one() 
         (99, Shown::NotLoaded)
     );
 }
+
+#[test]
+fn a_window_evicts_omitted_messages_without_a_gap_and_listed_ones_with_one() {
+    let thread = Timeline::default().for_index(MessageIndex::Replies(at(1)));
+    let expected = [1, 10, 20, 30];
+    for mut timeline in [thread, Timeline::new(EPOCH)] {
+        let is_thread = timeline.index.is_some();
+        timeline.hide_replies(true);
+        deliver(&mut timeline, message(1, 0), |_| {});
+        for seq in 2..40 {
+            match (seq % 10 == 0) == is_thread {
+                true => reply(&mut timeline, seq, true),
+                false => deliver(&mut timeline, message(seq, 0), |_| {}),
+            }
+            timeline.evict_unlisted(3);
+            assert!(timeline.messages.len() <= expected.len() + 3 && timeline.is_current());
+        }
+        assert_eq!(rows(&timeline), expected);
+        let mut kept = Stretches::default();
+        kept.note(Seq(1), Seq(1), Seq(0));
+        kept.note(Seq(30), Seq(39), Seq(0));
+        timeline.evict_outside(&kept);
+        assert_eq!(rows(&timeline), [1, 0, 30]);
+    }
+}
