@@ -8,6 +8,8 @@ use throng_protocol::message::{ReadDevices, RegisterDevice, RemoveDevice, UNSENT
 use crate::client::Client;
 use crate::driver::Command;
 use crate::error::RequestError;
+use crate::session::State;
+use crate::store::StoreError;
 
 impl Client {
     /// Registers this installation under [`ClientConfig::device`](crate::ClientConfig::device), replacing an earlier
@@ -35,8 +37,11 @@ impl Client {
         self.ask(RemoveDevice { request, name }).await.map(drop)
     }
 
-    /// Removes this device's registration and then closes the client. After an error the device may still be registered,
-    /// so the client stays open for another attempt. The local store is not cleared.
+    /// Removes this device's registration, closes the client and erases the local store, with its pending messages. An
+    /// empty file stays in its place.
+    ///
+    /// After an error the device may still be registered, so the client stays open for another attempt or for
+    /// [`Self::sign_out_locally`].
     pub async fn sign_out(&self) -> Result<(), RequestError> {
         let (request, name) = (UNSENT, None);
         match self.ask(RemoveDevice { request, name }).await {
@@ -44,7 +49,23 @@ impl Client {
             Err(error) if error.code != Some(Code::NotSupported) => return Err(error),
             _ => self.close().await,
         }
+        if let Err(error) = self.store.clear() {
+            tracing::error!(%error, "cannot erase the local store");
+        }
         Ok(())
+    }
+
+    /// Closes the client and deletes the local store with all its files, without the network. It also works on a closed
+    /// client. The device stays registered for pushes until your back end removes it.
+    pub async fn sign_out_locally(&self) -> Result<(), StoreError> {
+        self.close().await;
+        // `close` returns at once if the driver is already ending.
+        drop(
+            self.state()
+                .wait_for(|state| matches!(state, State::Closed(_)))
+                .await,
+        );
+        self.store.erase()
     }
 
     /// Reports user input (`true`), or that the app is no longer visible (`false`). The user is active for 60 s after the

@@ -1,6 +1,7 @@
 //! Profiles: display names and avatars of users, titles and topics of groups and channels.
 
 mod cache;
+mod stored;
 
 use std::collections::HashMap;
 
@@ -147,6 +148,9 @@ impl Client {
     ///
     /// Profiles are cached, and concurrent lookups share requests, so it is cheap to call this for every message on
     /// screen. Cancel-safe, like all profile lookups.
+    ///
+    /// Without a session, or without a response in two seconds, all lookups return what the local store has. The client
+    /// then refreshes those profiles, and announces them in [`Self::profile_changes`].
     pub async fn profile(&self, user: &UserId) -> Result<Option<Profile>, RequestError> {
         match self.look_up(&[Key::User(user.clone())]).await?.pop() {
             Some(Value::Profile(profile)) => Ok(Some(profile)),
@@ -155,6 +159,7 @@ impl Client {
     }
 
     /// Returns the profiles of any number of users. Users for whom [`Self::profile`] returns `None` are omitted.
+    /// After two seconds without a session, so are those that the local store lacks, unless it lacks all.
     pub async fn profiles(&self, users: &[UserId]) -> Result<HashMap<UserId, Profile>, RequestError> {
         let mut profiles = HashMap::new();
         // A long list must not take all request slots of the session.

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use throng_protocol::code::Class;
 use throng_protocol::ids::{Epoch, Position, Seq};
@@ -148,9 +149,13 @@ impl Removals {
 impl Client {
     /// Starts the task, unless it runs. It ends with the client.
     pub(crate) fn follow_removals(&self) {
-        if self.shared.removals.is_followed.swap(true, Ordering::SeqCst) {
-            return;
+        if !self.shared.removals.is_followed.swap(true, Ordering::SeqCst) {
+            self.spawn_internal(|client| Reconciler::new(client).run().boxed());
         }
+    }
+
+    /// Runs a task of the SDK until the client closes. Its handle does not keep the client alive.
+    pub(crate) fn spawn_internal(&self, task: fn(Self) -> BoxFuture<'static, ()>) {
         let client = Self {
             // The client closes when the last sender of its controls is dropped, so this handle must not hold one.
             controls: mpsc::channel(1).0,
@@ -162,7 +167,7 @@ impl Client {
             tokio::select! {
                 biased;
                 _ = state.wait_for(|state| matches!(state, State::Closed(_))) => {}
-                () = Reconciler::new(client).run() => {}
+                () = task(client) => {}
             }
         });
     }

@@ -1,9 +1,11 @@
-//! Local persistence: unacknowledged messages and subscription positions, and optionally entries and the channel list.
+//! Local persistence: unacknowledged messages and subscription positions, and optionally entries, the channel list and profiles.
 //!
 //! The client's task calls the store, so calls must not block for long; a disk-backed store queues its writes.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -14,6 +16,7 @@ use throng_protocol::session::client::Draft;
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::Page;
+use crate::offline_cache::log_write_error;
 use crate::pages::AnnotatedPage;
 use crate::unsent::UnsentMessage;
 
@@ -63,8 +66,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     /// and a message with a push text or `silent`.
     fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
         if message.exceeds_stored_send() {
-            let text =
-                "a reply, a push text or `silent` needs a store that implements `LocalStore::save_unsent`";
+            let text = "`enqueue`, a reply, a push text or `silent` needs a store that implements `LocalStore::save_unsent`";
             return Err(StoreError(text.to_owned()));
         }
         self.save_send(&message.clone().into())
@@ -99,7 +101,39 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// Whether the store also caches entries and the channel list. The methods below are needed only if it does.
+    /// A client has started or returned to the foreground, so the store may keep its file open. The client follows each
+    /// call with one of [`Self::suspend`]. The calls of two clients may overlap, so a store counts them.
+    fn resume(&self) {}
+
+    /// A client is suspended or closed, and the process may be frozen: finishes the queued writes and releases all files
+    /// and locks. Until [`Self::resume`], an operation may hold them only for its own duration.
+    fn suspend(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Deletes everything, including [`Self::files_dir`]. Late writes of a closed client must not bring it back.
+    fn erase(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Like [`Self::erase`], for [`Client::sign_out`](crate::Client::sign_out): leaves an empty file in place of the store's
+    /// own, because an application may go on to delete it, or to start another client on it.
+    fn clear(&self) -> Result<(), StoreError> {
+        self.erase()
+    }
+
+    /// The directory for the outbox's copies of attachments, which need not exist yet. The client deletes the files in it
+    /// that no message needs.
+    fn files_dir(&self) -> Option<&Path> {
+        None
+    }
+
+    /// Creates [`Self::files_dir`] if it is missing. Fails after [`Self::erase`].
+    fn create_files_dir(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Whether the store also caches entries, the channel list and profiles. The methods below are needed only if it does.
     fn keeps_entries(&self) -> bool {
         false
     }
@@ -193,6 +227,35 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     fn load_list(&self) -> Result<ChannelList, StoreError> {
         Ok(ChannelList::default())
     }
+
+    /// Caches profiles as opaque keys and values; `None` deletes a key. The store bounds their number.
+    fn save_profiles(&self, profiles: Vec<(String, Option<String>)>) -> Result<(), StoreError> {
+        let _ = profiles;
+        Ok(())
+    }
+
+    /// Loads the value of each key, in order. Missing items count as `None`.
+    fn load_profiles(&self, keys: &[String]) -> Result<Vec<Option<String>>, StoreError> {
+        let _ = keys;
+        Ok(Vec::new())
+    }
+}
+
+/// Keeps a store resumed until it is dropped.
+#[derive(Debug)]
+pub(crate) struct StoreLease(Arc<dyn LocalStore>);
+
+impl StoreLease {
+    pub(crate) fn new(store: &Arc<dyn LocalStore>) -> Self {
+        store.resume();
+        Self(Arc::clone(store))
+    }
+}
+
+impl Drop for StoreLease {
+    fn drop(&mut self) {
+        log_write_error(self.0.suspend());
+    }
 }
 
 /// An in-memory store. Pass it from one client to the next to hand over state within a process.
@@ -259,6 +322,11 @@ impl LocalStore for MemoryStore {
     fn save_position(&self, place: &Place) -> Result<(), StoreError> {
         let key = (place.group.clone(), place.channel.clone());
         self.stored.lock().positions.insert(key, place.position);
+        Ok(())
+    }
+
+    fn erase(&self) -> Result<(), StoreError> {
+        *self.stored.lock() = Memory::default();
         Ok(())
     }
 }

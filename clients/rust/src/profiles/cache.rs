@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt, Shared, WeakShared, join_all};
 use parking_lot::Mutex;
+use throng_protocol::code::Class;
 use throng_protocol::ids::{ChannelId, GroupId, UserId};
 use throng_protocol::limits::{CHANNEL_PROFILES_MAX, PROFILES_MAX};
 use throng_protocol::message::{ProfilesChanged, ReadGroupProfile, ReadProfiles, UNSENT};
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
+use super::stored::{Outdated, Record};
 use super::{Heading, Profile, ProfileChange};
 use crate::client::Client;
 use crate::error::RequestError;
@@ -30,7 +32,7 @@ const TIME_TO_LIVE: Duration = Duration::from_secs(5 * 60);
 const BATCH_WINDOW: Duration = Duration::from_millis(2);
 
 /// The maximum number of keys in a batch, whether they are users, or a group and its channels.
-const BATCH_MAX: usize = PROFILES_MAX;
+pub(super) const BATCH_MAX: usize = PROFILES_MAX;
 const _: () = assert!(BATCH_MAX <= CHANNEL_PROFILES_MAX);
 
 /// The number of notifications buffered for a lagging application. Beyond that it gets one with `all` set.
@@ -108,16 +110,23 @@ struct Inner {
 
 /// Shared by the client's handles, which look up, and its driver, which invalidates.
 #[derive(Debug)]
-pub(crate) struct ProfileCache(Mutex<Inner>);
+pub(crate) struct ProfileCache {
+    inner: Mutex<Inner>,
+    pub(super) outdated: Outdated,
+}
 
 impl Default for ProfileCache {
     fn default() -> Self {
-        Self(Mutex::new(Inner {
+        let inner = Inner {
             entries: HashMap::new(),
             open: Vec::new(),
             clock: 0,
             changes: Some(broadcast::Sender::new(CHANGES_HELD)),
-        }))
+        };
+        Self {
+            inner: Mutex::new(inner),
+            outdated: Outdated::default(),
+        }
     }
 }
 
@@ -133,32 +142,44 @@ impl ProfileCache {
     }
 
     pub(crate) fn close(&self) {
-        let mut inner = self.0.lock();
+        let mut inner = self.inner.lock();
         inner.entries.clear();
         inner.changes = None;
     }
 
     pub(super) fn invalidate(&self, key: &Key) {
-        self.0.lock().entries.remove(key);
+        self.inner.lock().entries.remove(key);
     }
 
     pub(super) fn subscribe(&self) -> broadcast::Receiver<ProfileChange> {
-        match &self.0.lock().changes {
+        match &self.inner.lock().changes {
             Some(changes) => changes.subscribe(),
             None => broadcast::channel(1).1,
         }
     }
 
     fn publish(&self, change: ProfileChange) {
-        let mut inner = self.0.lock();
+        let mut inner = self.inner.lock();
+        // Also those that the cache has evicted. The lock keeps the task from finding an old entry.
+        for user in &change.users {
+            self.outdated.add(&Key::User(user.clone()), false);
+        }
         inner.entries.retain(|key, _| {
             let is_named = match key {
                 Key::User(user) => change.users.contains(user),
                 Key::Heading(group, _) => change.groups.contains(group),
             };
+            if is_named {
+                self.outdated.add(key, false);
+            }
             !is_named && !change.all
         });
-        if let Some(changes) = &inner.changes {
+        drop(inner);
+        self.announce(change);
+    }
+
+    pub(super) fn announce(&self, change: ProfileChange) {
+        if let Some(changes) = &self.inner.lock().changes {
             // Fails if there is no receiver.
             let _ = changes.send(change);
         }
@@ -218,8 +239,13 @@ impl Inner {
         Some(self.open.swap_remove(index))
     }
 
-    /// Caches the response to a batch. `found` is `None` if the request has failed.
-    fn store(&mut self, batch: &Batch, found: Option<&Found>) {
+    /// Caches the response to a batch, and returns the records for the local store.
+    fn store(&mut self, batch: &Batch, response: &Result<Found, RequestError>) -> Vec<Record> {
+        // The user has lost access to the group.
+        let is_refused = |error: &RequestError| {
+            batch.group.is_some() && error.code.is_some() && error.class == Class::Fatal
+        };
+        let (found, mut records) = (response.as_ref().ok(), Vec::new());
         for key in &batch.keys {
             let entry = self.entries.get_mut(key);
             let Some(entry) =
@@ -227,12 +253,17 @@ impl Inner {
             else {
                 continue;
             };
-            match (key, found.map(|found| value_of(found, key))) {
+            let value = found.map(|found| value_of(found, key));
+            if response.as_ref().err().is_none_or(is_refused) {
+                records.push((key.clone(), value.clone().flatten()));
+            }
+            match (key, value) {
                 // An unknown channel is not cached: no watch fires when it is created or opened to the user.
                 (_, None) | (Key::Heading(..), Some(None)) => drop(self.entries.remove(key)),
                 (_, Some(value)) => entry.state = State::Loaded(value, Instant::now()),
             }
         }
+        records
     }
 }
 
@@ -242,11 +273,11 @@ fn value_of(found: &Found, key: &Key) -> Option<Value> {
 }
 
 impl Client {
-    /// The values of those keys that have one, in no particular order.
-    pub(super) async fn look_up(&self, keys: &[Key]) -> Result<Vec<Value>, RequestError> {
+    /// Like [`Self::look_up`], from this cache or the cluster only.
+    pub(super) async fn fetch_profiles(&self, keys: &[Key]) -> Result<Vec<Value>, RequestError> {
         let (mut values, mut missing, mut ids, mut loads) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for key in keys {
-            let cached = self.shared.profiles.0.lock().get(self, key);
+            let cached = self.shared.profiles.inner.lock().get(self, key);
             match cached {
                 Lookup::Hit(value) => values.extend(value),
                 Lookup::Miss(id, load) => {
@@ -269,10 +300,11 @@ impl Client {
 
     async fn load_batch(self, id: BatchId) -> Result<Arc<Found>, RequestError> {
         tokio::time::sleep(BATCH_WINDOW).await;
-        let batch = self.shared.profiles.0.lock().seal(id);
+        let batch = self.shared.profiles.inner.lock().seal(id);
         let batch = batch.expect("a batch stays open for as long as its future lives");
         let found = self.read_batch(&batch).await;
-        self.shared.profiles.0.lock().store(&batch, found.as_ref().ok());
+        let records = self.shared.profiles.inner.lock().store(&batch, &found);
+        self.save_profiles(&records);
         found.map(Arc::new)
     }
 
