@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use throng_client::{
-    AnnotationMap, ChannelId, Entry, Epoch, GroupId, Held, Page, Place, Position, Seq, Stale, StoreError,
-    Stretches, Timeline, Ts,
+    AnnotationMap, ChannelId, Entry, Epoch, GroupId, Held, Page, Place, Position, Seq, Stale, Stretches,
+    Timeline, Ts,
 };
 
+use crate::error::{Error, Kind, Result};
 use crate::frames::StoredEntry;
 use crate::queue::Job;
-use crate::{failed, frames};
+use crate::{frames, profiles};
 
 /// The maximum number of cached entries per channel: weeks of an active channel, and a few megabytes.
 pub const ENTRIES_MAX: u32 = 10_000;
@@ -42,18 +43,14 @@ fn number(seq: Seq) -> i64 {
     seq.0.cast_signed()
 }
 
-fn run(connection: &Connection, sql: &str, values: impl rusqlite::Params) -> Result<usize, StoreError> {
-    let mut statement = connection.prepare_cached(sql).map_err(failed)?;
-    statement.execute(values).map_err(failed)
+fn run(connection: &Connection, sql: &str, values: impl rusqlite::Params) -> Result<usize> {
+    let mut statement = connection.prepare_cached(sql)?;
+    statement.execute(values).map_err(Error::from)
 }
 
-fn find(
-    connection: &Connection,
-    group: &GroupId,
-    channel: &ChannelId,
-) -> Result<Option<Channel>, StoreError> {
+fn find(connection: &Connection, group: &GroupId, channel: &ChannelId) -> Result<Option<Channel>> {
     let sql = "SELECT id, epoch, oldest FROM channels WHERE in_group = ?1 AND name = ?2";
-    let mut find = connection.prepare_cached(sql).map_err(failed)?;
+    let mut find = connection.prepare_cached(sql)?;
     let found = find.query_row([group.as_str(), channel.as_str()], |row| {
         Ok(Channel {
             id: row.get(0)?,
@@ -61,7 +58,7 @@ fn find(
             oldest: seq(row, 2)?,
         })
     });
-    found.optional().map_err(failed)
+    found.optional().map_err(Error::from)
 }
 
 /// Finds or creates a channel's row, and clears its cached data if that is of another epoch.
@@ -70,7 +67,7 @@ fn open_epoch(
     group: &GroupId,
     channel: &ChannelId,
     epoch: Epoch,
-) -> Result<Channel, StoreError> {
+) -> Result<Channel> {
     let found = match find(connection, group, channel)? {
         Some(found) => found,
         None => {
@@ -96,7 +93,7 @@ fn open_epoch(
     })
 }
 
-fn clear(connection: &Connection, id: i64) -> Result<(), StoreError> {
+fn clear(connection: &Connection, id: i64) -> Result<()> {
     for table in ["entries", "stretches", "hidden"] {
         run(
             connection,
@@ -107,7 +104,7 @@ fn clear(connection: &Connection, id: i64) -> Result<(), StoreError> {
     Ok(())
 }
 
-pub fn forget(connection: &Connection, group: &GroupId, channel: &ChannelId) -> Result<(), StoreError> {
+pub fn forget(connection: &Connection, group: &GroupId, channel: &ChannelId) -> Result<()> {
     if let Some(found) = find(connection, group, channel)? {
         clear(connection, found.id)?;
         run(connection, "DELETE FROM channels WHERE id = ?1", [found.id])?;
@@ -116,25 +113,19 @@ pub fn forget(connection: &Connection, group: &GroupId, channel: &ChannelId) -> 
 }
 
 /// The epoch of a channel of which entries are stored.
-pub fn epoch(
-    connection: &Connection,
-    group: &GroupId,
-    channel: &ChannelId,
-) -> Result<Option<Epoch>, StoreError> {
+pub fn epoch(connection: &Connection, group: &GroupId, channel: &ChannelId) -> Result<Option<Epoch>> {
     let Some(found) = find(connection, group, channel)? else {
         return Ok(None);
     };
-    let mut any = connection
-        .prepare_cached("SELECT 1 FROM entries WHERE channel = ?1")
-        .map_err(failed)?;
-    Ok(any.exists([found.id]).map_err(failed)?.then_some(found.epoch))
+    let mut any = connection.prepare_cached("SELECT 1 FROM entries WHERE channel = ?1")?;
+    Ok(any.exists([found.id])?.then_some(found.epoch))
 }
 
 /// Loads the saved subscription positions.
-pub fn positions(connection: &Connection) -> Result<Vec<Place>, StoreError> {
+pub fn positions(connection: &Connection) -> Result<Vec<Place>> {
     let sql =
         "SELECT in_group, name, read_epoch, read_seq FROM channels WHERE read_seq > 0 OR read_epoch > 0";
-    let mut all = connection.prepare(sql).map_err(failed)?;
+    let mut all = connection.prepare(sql)?;
     let rows = all.query_map([], |row| {
         let names = (row.get::<_, String>(0)?, row.get::<_, String>(1)?);
         let position = Position {
@@ -143,21 +134,23 @@ pub fn positions(connection: &Connection) -> Result<Vec<Place>, StoreError> {
         };
         Ok((names, position))
     });
+    let invalid_name = |error| Kind::Damaged.error(error);
     let place = |row: rusqlite::Result<((String, String), Position)>| {
-        let ((group, channel), position) = row.map_err(failed)?;
+        let ((group, channel), position) = row?;
         Ok(Place {
-            group: GroupId::new(&group).map_err(failed)?,
-            channel: ChannelId::new(&channel).map_err(failed)?,
+            group: GroupId::new(&group).map_err(invalid_name)?,
+            channel: ChannelId::new(&channel).map_err(invalid_name)?,
             position,
             ts: Ts(0),
         })
     };
-    rows.map_err(failed)?.map(place).collect()
+    rows?.map(place).collect()
 }
 
 /// Executes one job.
-pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
+pub fn write(connection: &Connection, job: &Job) -> Result<()> {
     match job {
+        Job::Profiles(all) => profiles::save(connection, all),
         Job::Position(place) => {
             let sql = "INSERT INTO channels (in_group, name, read_epoch, read_seq) VALUES (?1, ?2, ?3, ?4)
                        ON CONFLICT (in_group, name) DO UPDATE SET read_epoch = excluded.read_epoch, read_seq = excluded.read_seq";
@@ -197,7 +190,7 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
 }
 
 /// Records hidden messages, and erases them and the changes to them.
-fn hide(connection: &Connection, channel: &Channel, seqs: &[Seq]) -> Result<(), StoreError> {
+fn hide(connection: &Connection, channel: &Channel, seqs: &[Seq]) -> Result<()> {
     let mut is_new = false;
     for seq in seqs {
         let sql = "INSERT OR IGNORE INTO hidden VALUES (?1, ?2)";
@@ -219,16 +212,16 @@ fn erase(
     channel: i64,
     (from, to): (Seq, Seq),
     which: impl Fn(&Entry) -> bool,
-) -> Result<bool, StoreError> {
+) -> Result<bool> {
     let sql = "SELECT frame FROM entries WHERE channel = ?1 AND seq BETWEEN ?2 AND ?3";
-    let mut range = connection.prepare_cached(sql).map_err(failed)?;
+    let mut range = connection.prepare_cached(sql)?;
     let rows = range.query_map([channel, number(from), number(to)], |row| {
         row.get::<_, Vec<u8>>(0)
     });
     let mut erased = Vec::new();
-    for frame in rows.map_err(failed)? {
+    for frame in rows? {
         // A damaged entry is never shown, and must not block all later writes.
-        let stored = frames::entry(&frame.map_err(failed)?).ok();
+        let stored = frames::entry(&frame?).ok();
         if let Some((entry, annotations)) = stored.filter(|(entry, _)| which(entry)) {
             let has_annotations = annotations.is_some_and(|own| !own.is_empty());
             erased.extend(Some(without_content(&entry)).filter(|blank| has_annotations || *blank != entry));
@@ -264,7 +257,7 @@ fn save_page(
     stale: Option<Stale>,
     page: &Page,
     annotations: Option<&AnnotationMap>,
-) -> Result<(), StoreError> {
+) -> Result<()> {
     // A page that was read before a removal may arrive after it.
     for entry in page.entries.iter().filter(|entry| entry.seq >= channel.oldest) {
         match changes_before(entry, channel.oldest) || is_hidden(connection, channel.id, entry)? {
@@ -327,7 +320,7 @@ fn save_entry(
     channel: i64,
     entry: &Entry,
     annotations: Option<&AnnotationMap>,
-) -> Result<(), StoreError> {
+) -> Result<()> {
     let sql = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5)
                ON CONFLICT (channel, seq) DO UPDATE SET version = excluded.version, gone = excluded.gone, frame = excluded.frame
                WHERE excluded.version >= version AND excluded.gone >= gone";
@@ -337,29 +330,29 @@ fn save_entry(
 }
 
 /// The oldest of the newest [`ENTRIES_MAX`] entries; `None` if there are fewer.
-fn kept_from(connection: &Connection, channel: i64) -> Result<Option<Seq>, StoreError> {
+fn kept_from(connection: &Connection, channel: i64) -> Result<Option<Seq>> {
     let sql = "SELECT seq FROM entries WHERE channel = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2";
-    let mut find = connection.prepare_cached(sql).map_err(failed)?;
+    let mut find = connection.prepare_cached(sql)?;
     let found = find.query_row(params![channel, ENTRIES_MAX - 1], |row| seq(row, 0));
-    found.optional().map_err(failed)
+    found.optional().map_err(Error::from)
 }
 
-fn remove_before(connection: &Connection, table: &str, channel: i64, seq: Seq) -> Result<(), StoreError> {
+fn remove_before(connection: &Connection, table: &str, channel: i64, seq: Seq) -> Result<()> {
     let sql = format!("DELETE FROM {table} WHERE channel = ?1 AND seq < ?2");
     run(connection, &sql, [channel, number(seq)]).map(drop)
 }
 
 /// Whether an entry is a hidden message, or a change to one.
-fn is_hidden(connection: &Connection, channel: i64, entry: &Entry) -> Result<bool, StoreError> {
+fn is_hidden(connection: &Connection, channel: i64, entry: &Entry) -> Result<bool> {
     let sql = "SELECT 1 FROM hidden WHERE channel = ?1 AND seq IN (?2, ?3)";
-    let mut find = connection.prepare_cached(sql).map_err(failed)?;
+    let mut find = connection.prepare_cached(sql)?;
     find.exists([channel, number(entry.seq), number(entry.target)])
-        .map_err(failed)
+        .map_err(Error::from)
 }
 
-fn stretches(connection: &Connection, channel: i64) -> Result<Stretches, StoreError> {
+fn stretches(connection: &Connection, channel: i64) -> Result<Stretches> {
     let sql = "SELECT first, last, since FROM stretches WHERE channel = ?1";
-    let mut all = connection.prepare_cached(sql).map_err(failed)?;
+    let mut all = connection.prepare_cached(sql)?;
     let rows = all.query_map([channel], |row| {
         Ok(Held {
             from: seq(row, 0)?,
@@ -367,7 +360,7 @@ fn stretches(connection: &Connection, channel: i64) -> Result<Stretches, StoreEr
             since: seq(row, 2)?,
         })
     });
-    rows.map_err(failed)?.map(|held| held.map_err(failed)).collect()
+    rows?.map(|held| held.map_err(Error::from)).collect()
 }
 
 /// Writes the difference between two sets of cached ranges.
@@ -376,7 +369,7 @@ fn save_stretches(
     channel: i64,
     before: &Stretches,
     after: &Stretches,
-) -> Result<(), StoreError> {
+) -> Result<()> {
     let (before, after): (Vec<Held>, Vec<Held>) = (before.iter().collect(), after.iter().collect());
     for gone in before.iter().filter(|held| !after.contains(held)) {
         let sql = "DELETE FROM stretches WHERE channel = ?1 AND first = ?2";
@@ -397,7 +390,7 @@ pub fn fill(
     channel: &ChannelId,
     timeline: &mut Timeline,
     before: Seq,
-) -> Result<(), StoreError> {
+) -> Result<()> {
     let Some(channel) = find(connection, group, channel)? else {
         return Ok(());
     };
@@ -446,24 +439,24 @@ fn fill_range(timeline: &mut Timeline, epoch: Epoch, mut prev: Seq, since: Seq, 
 }
 
 /// The last [`PAGE`] entries before `before`, in ascending order.
-fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Vec<StoredEntry>, StoreError> {
+fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Vec<StoredEntry>> {
     let before = match before {
         Seq(0) => i64::MAX,
         before => number(before),
     };
     let sql = "SELECT frame FROM entries WHERE channel = ?1 AND seq < ?2 ORDER BY seq DESC LIMIT ?3";
-    let mut last = connection.prepare_cached(sql).map_err(failed)?;
+    let mut last = connection.prepare_cached(sql)?;
     let rows = last.query_map(params![channel, before, PAGE], |row| row.get(0));
-    let entries = rows.map_err(failed)?;
-    let entries = entries.map(|frame: rusqlite::Result<Vec<u8>>| frames::entry(&frame.map_err(failed)?));
-    let mut entries: Vec<StoredEntry> = entries.collect::<Result<_, StoreError>>()?;
+    let entries = rows?;
+    let entries = entries.map(|frame: rusqlite::Result<Vec<u8>>| frames::entry(&frame?));
+    let mut entries: Vec<StoredEntry> = entries.collect::<Result<_>>()?;
     entries.reverse();
     Ok(entries)
 }
 
-fn hidden(connection: &Connection, channel: i64) -> Result<Vec<Seq>, StoreError> {
+fn hidden(connection: &Connection, channel: i64) -> Result<Vec<Seq>> {
     let sql = "SELECT seq FROM hidden WHERE channel = ?1";
-    let mut all = connection.prepare_cached(sql).map_err(failed)?;
-    let rows = all.query_map([channel], |row| seq(row, 0)).map_err(failed)?;
-    rows.map(|seq| seq.map_err(failed)).collect()
+    let mut all = connection.prepare_cached(sql)?;
+    let rows = all.query_map([channel], |row| seq(row, 0))?;
+    rows.map(|seq| seq.map_err(Error::from)).collect()
 }

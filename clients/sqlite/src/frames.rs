@@ -1,11 +1,11 @@
 //! Entries encoded as frames of the client protocol.
 
 use bytes::{Bytes, BytesMut};
-use throng_client::{AnnotationMap, Annotations, ChannelNumber, Entry, Epoch, Seq, StoreError};
+use throng_client::{AnnotationMap, Annotations, ChannelNumber, Entry, Epoch, Seq};
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::message::{Annotated, Page};
 
-use crate::failed;
+use crate::error::{Result, failed};
 
 /// The request id of a frame whose writer has dropped the annotations, as earlier releases do.
 const PLAIN: u64 = 1;
@@ -16,7 +16,7 @@ const ANNOTATED: u64 = 2;
 /// A stored entry with its annotations; `None` if they were dropped.
 pub type StoredEntry = (Entry, Option<Annotations>);
 
-fn frame(bytes: &[u8]) -> Result<Frame, StoreError> {
+fn frame(bytes: &[u8]) -> Result<Frame> {
     let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(failed)?;
     frame.ok_or_else(|| failed("a cached frame is truncated"))
 }
@@ -42,7 +42,7 @@ pub fn of_entry(entry: &Entry, annotations: Option<&AnnotationMap>) -> Bytes {
     Annotated::new(page, own).encode()
 }
 
-pub fn entry(bytes: &[u8]) -> Result<StoredEntry, StoreError> {
+pub fn entry(bytes: &[u8]) -> Result<StoredEntry> {
     let mut page = Annotated::<Page>::decode(&frame(bytes)?).map_err(failed)?;
     let entry = page
         .frame

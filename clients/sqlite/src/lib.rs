@@ -4,7 +4,7 @@
 //! # use std::{path::Path, sync::Arc};
 //! # use throng_client::{ClientConfig, UserId};
 //! # fn configure(config: ClientConfig) -> Result<ClientConfig, Box<dyn std::error::Error>> {
-//! let store = throng_client_sqlite::SqliteStore::open(Path::new("ann.db"), &UserId::new("ann")?)?;
+//! let store = throng_client_sqlite::SqliteStore::open_or_recover(Path::new("ann.db"), &UserId::new("ann")?)?;
 //! Ok(ClientConfig { store: Arc::new(store), ..config })
 //! # }
 //! ```
@@ -16,25 +16,33 @@
 #![warn(missing_docs)]
 
 mod channels;
+mod database;
+mod error;
+mod files;
 mod frames;
+mod profiles;
 mod queue;
+mod recovery;
 mod schema;
 mod sends;
 
-use std::fmt;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{fmt, fs, io};
 
 use throng_client::{
     AnnotatedPage, AnnotationMap, ChannelId, ChannelList, ClientMessageId, Epoch, GroupId, LocalStore, Page,
     Place, Seq, Stale, StoreError, Stored, StoredSend, Timeline, UnsentMessage, UserId,
 };
 
+use database::{Database, Mode, State};
 use queue::{Job, Queue};
 
 pub use channels::ENTRIES_MAX;
+pub use profiles::PROFILES_MAX;
+pub use recovery::StoreDamage;
 
 /// A [`LocalStore`] in a SQLite file. A file belongs to one user: use a separate one for each user who signs in on a
 /// device.
@@ -42,6 +50,9 @@ pub struct SqliteStore {
     queue: Arc<Queue>,
     writer: Option<JoinHandle<()>>,
     sends_wait: Option<Duration>,
+    mode: Mode,
+    files_dir: Option<PathBuf>,
+    damage: Arc<OnceLock<StoreDamage>>,
 }
 
 impl fmt::Debug for SqliteStore {
@@ -50,27 +61,48 @@ impl fmt::Debug for SqliteStore {
     }
 }
 
-fn failed(error: impl fmt::Display) -> StoreError {
+fn failed(error: io::Error) -> StoreError {
     StoreError(format!("local store: {error}"))
 }
 
 impl SqliteStore {
-    /// Opens a user's store, creating the file if needed. Fails if the file belongs to another user or has a newer
-    /// format.
+    /// Opens a user's store, creating the file if needed. Fails if the file belongs to another user, has a newer format or
+    /// is damaged. Apps use [`Self::open_or_recover`].
     pub fn open(path: &Path, user: &UserId) -> Result<Self, StoreError> {
-        let connection = schema::open(path, user)?;
-        let queue = Arc::new(Queue::new(connection));
-        let writer = std::thread::Builder::new()
-            .name("throng-local".to_owned())
-            .spawn({
-                let queue = Arc::clone(&queue);
-                move || queue.run()
-            });
-        Ok(Self {
-            queue,
-            writer: Some(writer.map_err(failed)?),
-            sends_wait: None,
+        Self::open_as(path, user, Mode::Strict)
+    }
+
+    /// Like [`Self::open`], but when the file turns out to be damaged, now or later, it is set aside and replaced by a new
+    /// one with the readable part of its outbox; see [`Self::damage`]. A locked or unreadable file is an error, not damage.
+    pub fn open_or_recover(path: &Path, user: &UserId) -> Result<Self, StoreError> {
+        Self::open_as(path, user, Mode::Recover)
+    }
+
+    /// Opens an existing store for another process, such as a notification extension, whether or not the app runs.
+    ///
+    /// The file is open only during a read, and is never changed. A client on it does not see the outbox, and cannot send.
+    pub fn open_read_only(path: &Path, user: &UserId) -> Result<Self, StoreError> {
+        Self::open_as(path, user, Mode::ReadOnly)
+    }
+
+    /// Deletes a store that is not open, with all its side files, whatever its owner or format. A missing one is no error.
+    pub fn delete(path: &Path) -> Result<(), StoreError> {
+        files::remove_store(&path.canonicalize().unwrap_or_else(|_| path.to_owned())).map_err(failed)
+    }
+
+    /// Writes the queued changes and closes the file for good; later calls fail. Dropping the store does the same, and a
+    /// closed client has released the file already.
+    pub fn close(&self) -> Result<(), StoreError> {
+        self.queue.transition(&|database| {
+            let flushed = self.queue.flush(database);
+            database.close();
+            flushed
         })
+    }
+
+    /// The first damage that this store has found. It is also logged as an error.
+    pub fn damage(&self) -> Option<StoreDamage> {
+        self.damage.get().cloned()
     }
 
     /// Retries each message for up to `wait`, including time offline, instead of the client's `request_deadline`. The
@@ -91,7 +123,29 @@ impl SqliteStore {
     #[doc(hidden)]
     #[must_use]
     pub fn pause(&self) -> impl Sized + '_ {
-        self.queue.connection()
+        self.queue.database()
+    }
+
+    fn open_as(path: &Path, user: &UserId, mode: Mode) -> Result<Self, StoreError> {
+        let database = Database::open(path, user, mode)?;
+        let owned = database.path.as_deref().filter(|_| mode != Mode::ReadOnly);
+        let files_dir = owned.map(|path| files::beside(path, files::OUTBOX));
+        let damage = Arc::clone(&database.damage);
+        let queue = Arc::new(Queue::new(database));
+        let writer = std::thread::Builder::new()
+            .name("throng-local".to_owned())
+            .spawn({
+                let queue = Arc::clone(&queue);
+                move || queue.run()
+            });
+        Ok(Self {
+            queue,
+            writer: Some(writer.map_err(failed)?),
+            sends_wait: None,
+            mode,
+            files_dir,
+            damage,
+        })
     }
 
     fn save(
@@ -113,14 +167,16 @@ impl SqliteStore {
         if only_removes {
             return self.queue.write_through(job);
         }
-        self.queue.push(job);
-        Ok(())
+        self.queue.push(job)
     }
 }
 
 impl Drop for SqliteStore {
     fn drop(&mut self) {
-        self.queue.close();
+        if let Err(error) = self.close() {
+            tracing::warn!(%error, "cannot write to the local store");
+        }
+        self.queue.stop();
         if self.writer.take().is_some_and(|writer| writer.join().is_err()) {
             tracing::error!("the writer thread of the local store has panicked");
         }
@@ -131,7 +187,10 @@ impl LocalStore for SqliteStore {
     fn load(&self) -> Result<Stored, StoreError> {
         self.queue.with(|connection| {
             Ok(Stored {
-                sends: sends::all(connection)?.into_iter().map(Into::into).collect(),
+                sends: sends::all(connection, self.mode)?
+                    .into_iter()
+                    .map(Into::into)
+                    .collect(),
                 positions: channels::positions(connection)?,
             })
         })
@@ -142,11 +201,15 @@ impl LocalStore for SqliteStore {
     }
 
     fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
-        self.queue.at_once(|connection| sends::save(connection, message))
+        let record = message.encode()?;
+        // Ahead of the queued jobs.
+        let mut database = self.queue.database();
+        database.check_writable()?;
+        database.run(&mut |connection| sends::save(connection, message, &record))
     }
 
     fn load_unsent(&self) -> Result<Vec<UnsentMessage>, StoreError> {
-        self.queue.with(sends::all)
+        self.queue.with(|connection| sends::all(connection, self.mode))
     }
 
     fn remove_send(
@@ -156,17 +219,16 @@ impl LocalStore for SqliteStore {
         id: ClientMessageId,
     ) -> Result<(), StoreError> {
         self.queue
-            .at_once(|connection| sends::remove(connection, group, channel, id))
+            .database()
+            .run(&mut |connection| sends::remove(connection, group, channel, id))
     }
 
     fn save_position(&self, place: &Place) -> Result<(), StoreError> {
-        self.queue.push(Job::Position(place.clone()));
-        Ok(())
+        self.queue.push(Job::Position(place.clone()))
     }
 
     fn save_position_at_once(&self, place: &Place) -> Result<(), StoreError> {
-        let job = Job::Position(place.clone());
-        self.queue.with(|connection| channels::write(connection, &job))
+        self.queue.write_through(Job::Position(place.clone()))
     }
 
     fn sends_wait(&self) -> Option<Duration> {
@@ -233,8 +295,13 @@ impl LocalStore for SqliteStore {
     }
 
     fn save_checkpoint(&self, checkpoint: &[u8]) -> Result<(), StoreError> {
-        self.queue
-            .with(|connection| schema::save_about(connection, "checkpoint", checkpoint))
+        self.queue.with(|connection| {
+            // A replaced file lacks the hides that the client has already applied, so the next run must check all channels.
+            if self.mode == Mode::ReadOnly || self.damage.get().is_some() {
+                return Ok(());
+            }
+            schema::save_about(connection, "checkpoint", checkpoint)
+        })
     }
 
     fn load_checkpoint(&self) -> Result<Vec<u8>, StoreError> {
@@ -245,11 +312,58 @@ impl LocalStore for SqliteStore {
     }
 
     fn save_list(&self, list: &ChannelList) -> Result<(), StoreError> {
-        self.queue.put_list(list.clone());
-        Ok(())
+        self.queue.put_list(list.clone())
     }
 
     fn load_list(&self) -> Result<ChannelList, StoreError> {
         self.queue.with(schema::list)
+    }
+
+    fn save_profiles(&self, profiles: Vec<(String, Option<String>)>) -> Result<(), StoreError> {
+        self.queue.push(Job::Profiles(profiles))
+    }
+
+    fn load_profiles(&self, keys: &[String]) -> Result<Vec<Option<String>>, StoreError> {
+        self.queue.with(|connection| profiles::load(connection, keys))
+    }
+
+    fn resume(&self) {
+        // It cannot fail: the next operation opens the file.
+        let _ = self.queue.transition(&|database| {
+            database.resume();
+            Ok(())
+        });
+    }
+
+    fn suspend(&self) -> Result<(), StoreError> {
+        self.queue.transition(&|database| {
+            let flushed = self.queue.flush(database);
+            database.suspend();
+            flushed
+        })
+    }
+
+    fn erase(&self) -> Result<(), StoreError> {
+        self.queue.transition(&|database| database.erase(State::Erased))
+    }
+
+    fn clear(&self) -> Result<(), StoreError> {
+        self.queue.transition(&|database| database.erase(State::Cleared))
+    }
+
+    fn files_dir(&self) -> Option<&Path> {
+        self.files_dir.as_deref()
+    }
+
+    fn create_files_dir(&self) -> Result<(), StoreError> {
+        // Held, so that the directory cannot come back after an erasure.
+        let database = self.queue.database();
+        database.check_writable()?;
+        match self.files_dir().map(fs::create_dir) {
+            Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
+                Err(database.error(error.into()))
+            }
+            _ => Ok(()),
+        }
     }
 }

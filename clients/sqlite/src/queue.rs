@@ -7,12 +7,14 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rusqlite::{Connection, TransactionBehavior};
+use rusqlite::{Connection, Transaction, TransactionBehavior};
 use throng_client::{
     AnnotationMap, ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, Stale, StoreError,
 };
 
-use crate::{channels, failed, schema};
+use crate::database::{Database, State};
+use crate::error::Result;
+use crate::{channels, schema};
 
 /// How long the writer waits to collect jobs before it writes them, so that it wakes at most ten times a second for a busy channel.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
@@ -30,6 +32,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub enum Job {
     Position(Place),
+    Profiles(Vec<(String, Option<String>)>),
     /// A page of entries, or with `stale` the changed messages of that range.
     Page {
         group: GroupId,
@@ -52,64 +55,106 @@ struct Waiting {
     jobs: VecDeque<Job>,
     /// The newest channel list, which replaces any unwritten one.
     list: Option<ChannelList>,
-    is_closed: bool,
+    /// A copy of the database's state, which is read without waiting for a write.
+    state: State,
+    /// Whether writes are discarded, because the store is erased or read-only.
+    discards: bool,
+    is_dropped: bool,
 }
 
 impl Waiting {
+    fn discard(&mut self) {
+        if self.discards {
+            (self.jobs, self.list) = Default::default();
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.jobs.is_empty() && self.list.is_none()
     }
 }
 
-/// The connection and its pending writes. Only the holder of the connection dequeues jobs, so they are written in order.
+/// The database and its pending writes. Only the holder of the database dequeues jobs, so they are written in order.
 pub struct Queue {
-    connection: Mutex<Connection>,
-    /// Held while waiting for the connection, so that the writer cannot take it back ahead of a sender.
+    database: Mutex<Database>,
+    /// Held while waiting for the database, so that the writer cannot take it back ahead of a sender.
     turnstile: Mutex<()>,
     waiting: Mutex<Waiting>,
     changed: Condvar,
 }
 
 impl Queue {
-    pub fn new(connection: Connection) -> Self {
+    pub fn new(database: Database) -> Self {
         Self {
-            connection: Mutex::new(connection),
+            waiting: Mutex::new(Waiting {
+                state: database.state,
+                discards: database.discards_writes(),
+                ..Waiting::default()
+            }),
+            database: Mutex::new(database),
             turnstile: Mutex::default(),
-            waiting: Mutex::default(),
             changed: Condvar::new(),
         }
     }
 
-    pub fn push(&self, job: Job) {
+    pub fn push(&self, job: Job) -> Result<(), StoreError> {
         let mut waiting = lock(&self.waiting);
         if waiting.jobs.len() < JOBS_MAX {
             waiting.jobs.push_back(job);
-            self.changed.notify_one();
         }
+        self.schedule(waiting)
+    }
+
+    pub fn put_list(&self, list: ChannelList) -> Result<(), StoreError> {
+        let mut waiting = lock(&self.waiting);
+        waiting.list = Some(list);
+        self.schedule(waiting)
+    }
+
+    /// Wakes the writer thread. It runs only while the store is active; otherwise the caller writes.
+    fn schedule(&self, mut waiting: MutexGuard<'_, Waiting>) -> Result<(), StoreError> {
+        waiting.discard();
+        if waiting.state == State::Active {
+            self.changed.notify_one();
+            return Ok(());
+        }
+        drop(waiting);
+        self.flush(&mut self.database())
     }
 
     /// Writes the pending jobs and then `job` before returning. If that fails, the writer thread retries, unless a full queue has
     /// dropped `job`.
     pub fn write_through(&self, job: Job) -> Result<(), StoreError> {
         // Makes room first: a full queue drops jobs.
-        let flushed = self.with(|_| Ok(()));
-        self.push(job);
-        flushed.and_then(|()| self.with(|_| Ok(())))
+        let flushed = self.flush(&mut self.database());
+        let pushed = self.push(job);
+        flushed
+            .and(pushed)
+            .and_then(|()| self.flush(&mut self.database()))
     }
 
-    pub fn connection(&self) -> MutexGuard<'_, Connection> {
+    pub fn database(&self) -> MutexGuard<'_, Database> {
         let _turn = lock(&self.turnstile);
-        lock(&self.connection)
+        lock(&self.database)
     }
 
-    pub fn put_list(&self, list: ChannelList) {
-        lock(&self.waiting).list = Some(list);
+    /// Changes the database's state.
+    pub fn transition(
+        &self,
+        change: &dyn Fn(&mut Database) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let mut database = self.database();
+        let outcome = change(&mut database);
+        let mut waiting = lock(&self.waiting);
+        (waiting.state, waiting.discards) = (database.state, database.discards_writes());
+        waiting.discard();
         self.changed.notify_one();
+        outcome
     }
 
-    /// Makes the writer thread flush the queue and exit.
-    pub fn close(&self) {
-        lock(&self.waiting).is_closed = true;
+    /// Makes the writer thread exit.
+    pub fn stop(&self) {
+        lock(&self.waiting).is_dropped = true;
         self.changed.notify_one();
     }
 
@@ -117,36 +162,39 @@ impl Queue {
     pub fn run(&self) {
         let mut failed = false;
         loop {
-            let is_closed = {
-                let is_idle = |waiting: &mut Waiting| waiting.is_empty() && !waiting.is_closed;
+            {
+                let is_idle = |waiting: &mut Waiting| {
+                    (waiting.is_empty() || waiting.state != State::Active) && !waiting.is_dropped
+                };
                 let waiting = self.changed.wait_while(lock(&self.waiting), is_idle);
                 let waiting = waiting.unwrap_or_else(PoisonError::into_inner);
                 let pause = if failed { RETRY_PAUSE } else { BATCH_DELAY };
                 let waited = self
                     .changed
-                    .wait_timeout_while(waiting, pause, |waiting| !waiting.is_closed);
-                let (waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
-                waiting.is_closed
-            };
+                    .wait_timeout_while(waiting, pause, |waiting| !waiting.is_dropped);
+                if waited.unwrap_or_else(PoisonError::into_inner).0.is_dropped {
+                    return;
+                }
+            }
             let written = loop {
-                // Releases the connection after each transaction, so that other threads get a turn.
-                let written = self.write_batch(&mut self.connection());
-                if !matches!(written, Ok(true)) {
-                    break written;
+                // Releases the database after each transaction, so that other threads get a turn.
+                let mut database = self.database();
+                if database.state != State::Active || lock(&self.waiting).is_empty() {
+                    break Ok(());
+                }
+                if let Err(error) = database.run(&mut |connection| self.write_batch(connection).map(drop)) {
+                    break Err(error);
                 }
             };
             if let (false, Err(error)) = (failed, &written) {
                 tracing::warn!(%error, "cannot write to the local store; retrying");
             }
             failed = written.is_err();
-            if is_closed {
-                return;
-            }
         }
     }
 
     /// Writes one batch in a transaction, and requeues it on failure. Returns `false` if nothing was pending.
-    fn write_batch(&self, connection: &mut Connection) -> Result<bool, StoreError> {
+    fn write_batch(&self, connection: &Connection) -> Result<bool> {
         let (jobs, list) = {
             let mut waiting = lock(&self.waiting);
             let count = waiting.jobs.len().min(BATCH_MAX);
@@ -167,19 +215,27 @@ impl Queue {
         written.map(|()| true)
     }
 
-    /// Flushes the queue, and then runs `work` on the connection.
-    pub fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let mut connection = self.connection();
-        while self.write_batch(&mut connection)? {}
-        work(&connection)
+    fn write_all(&self, connection: &Connection) -> Result<()> {
+        while self.write_batch(connection)? {}
+        Ok(())
     }
 
-    /// Runs `work` on the connection, ahead of the pending jobs.
-    pub fn at_once<T>(
-        &self,
-        work: impl FnOnce(&Connection) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
-        work(&self.connection())
+    /// Writes the pending jobs. Without any, the file is not opened.
+    pub fn flush(&self, database: &mut Database) -> Result<(), StoreError> {
+        if lock(&self.waiting).is_empty() {
+            return Ok(());
+        }
+        database.run(&mut |connection| self.write_all(connection))
+    }
+
+    /// Flushes the queue, and then runs `work` on the connection.
+    pub fn with<T: Default>(&self, mut work: impl FnMut(&Connection) -> Result<T>) -> Result<T, StoreError> {
+        let mut output = T::default();
+        self.database().run(&mut |connection| {
+            self.write_all(connection)?;
+            work(connection).map(|value| output = value)
+        })?;
+        Ok(output)
     }
 }
 
@@ -189,13 +245,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Writes jobs and the channel list in one transaction.
-fn write(connection: &mut Connection, jobs: &[Job], list: Option<&ChannelList>) -> Result<(), StoreError> {
+fn write(connection: &Connection, jobs: &[Job], list: Option<&ChannelList>) -> Result<()> {
     // A deferred transaction that starts with a read would fail with `SQLITE_BUSY` instead of waiting for another process.
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate);
-    let transaction = transaction.map_err(failed)?;
+    let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
     for job in jobs {
         channels::write(&transaction, job)?;
     }
     list.map_or(Ok(()), |list| schema::save_list(&transaction, list))?;
-    transaction.commit().map_err(failed)
+    Ok(transaction.commit()?)
 }

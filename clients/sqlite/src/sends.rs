@@ -1,9 +1,17 @@
 //! The outbox: unacknowledged messages.
 
 use rusqlite::{Connection, params};
-use throng_client::{ChannelId, ClientMessageId, GroupId, StoreError, UnsentMessage};
+use throng_client::{ChannelId, ClientMessageId, GroupId, UnsentMessage};
 
-use crate::failed;
+use crate::database::Mode;
+use crate::error::{Kind, Result};
+use crate::recovery::unless_damaged;
+
+/// A message and its encoding.
+pub type Record = (UnsentMessage, Vec<u8>);
+
+/// A row's place in the send order, and its bytes.
+type Row = (i64, Vec<u8>);
 
 /// Reinterprets an idempotency key as SQLite's signed integer.
 fn number(id: ClientMessageId) -> i64 {
@@ -11,20 +19,26 @@ fn number(id: ClientMessageId) -> i64 {
 }
 
 /// Inserts a message, or updates it with the time of its first attempt. An update keeps its position in the send order.
-pub fn save(connection: &Connection, send: &UnsentMessage) -> Result<(), StoreError> {
-    let frame = send.encode()?;
-    let sql = match send.first_attempt_ms() {
-        None => {
-            "INSERT INTO sends (in_group, channel, message, frame) VALUES (?1, ?2, ?3, ?4)
-             ON CONFLICT (in_group, channel, message) DO UPDATE SET frame = excluded.frame"
-        }
-        // No insert: another process may have received the ack and deleted the row, and the message must not be sent again.
-        Some(_) => "UPDATE sends SET frame = ?4 WHERE in_group = ?1 AND channel = ?2 AND message = ?3",
-    };
-    let mut save = connection.prepare_cached(sql).map_err(failed)?;
+pub fn save(connection: &Connection, send: &UnsentMessage, record: &[u8]) -> Result<()> {
+    if send.first_attempt_ms().is_none() {
+        return upsert(connection, send, record);
+    }
+    // No insert: another process may have received the ack and deleted the row, and the message must not be sent again.
+    let sql = "UPDATE sends SET frame = ?4 WHERE in_group = ?1 AND channel = ?2 AND message = ?3";
+    write(connection, sql, send, record)
+}
+
+pub fn upsert(connection: &Connection, send: &UnsentMessage, record: &[u8]) -> Result<()> {
+    let sql = "INSERT INTO sends (in_group, channel, message, frame) VALUES (?1, ?2, ?3, ?4)
+               ON CONFLICT (in_group, channel, message) DO UPDATE SET frame = excluded.frame";
+    write(connection, sql, send, record)
+}
+
+fn write(connection: &Connection, sql: &str, send: &UnsentMessage, record: &[u8]) -> Result<()> {
     let (group, channel) = (send.group().as_str(), send.channel().as_str());
-    let saved = save.execute(params![group, channel, number(send.id()), &frame[..]]);
-    saved.map(drop).map_err(failed)
+    let mut save = connection.prepare_cached(sql)?;
+    save.execute(params![group, channel, number(send.id()), record])?;
+    Ok(())
 }
 
 pub fn remove(
@@ -32,30 +46,52 @@ pub fn remove(
     group: &GroupId,
     channel: &ChannelId,
     id: ClientMessageId,
-) -> Result<(), StoreError> {
+) -> Result<()> {
     let sql = "DELETE FROM sends WHERE in_group = ?1 AND channel = ?2 AND message = ?3";
-    let mut remove = connection.prepare_cached(sql).map_err(failed)?;
-    let removed = remove.execute(params![group.as_str(), channel.as_str(), number(id)]);
-    removed.map(drop).map_err(failed)
+    let mut remove = connection.prepare_cached(sql)?;
+    remove.execute(params![group.as_str(), channel.as_str(), number(id)])?;
+    Ok(())
 }
 
-/// All messages, oldest first. Unreadable ones are logged and deleted, since they can never be sent.
-pub fn all(connection: &Connection) -> Result<Vec<UnsentMessage>, StoreError> {
-    let mut all = connection
-        .prepare("SELECT place, frame FROM sends ORDER BY place")
-        .map_err(failed)?;
-    let rows = all.query_map([], |row| Ok((row.get::<_, i64>(0)?, row.get::<_, Vec<u8>>(1)?)));
-    let rows: Vec<_> = rows.and_then(Iterator::collect).map_err(failed)?;
-    let mut sends = Vec::new();
+/// The messages to send, oldest first. An undecodable one is damage; without recovery it is logged and deleted.
+pub fn all(connection: &Connection, mode: Mode) -> Result<Vec<UnsentMessage>> {
+    let (mut rows, mut sends) = (Vec::new(), Vec::new());
+    // Only the app sends its outbox.
+    if mode != Mode::ReadOnly {
+        scan(connection, "ASC", &mut rows)?;
+    }
     for (place, frame) in rows {
         match UnsentMessage::decode(&frame) {
             Ok(send) => sends.push(send),
+            Err(error) if mode == Mode::Recover => return Err(Kind::Damaged.error(error)),
             Err(error) => {
                 tracing::warn!(%error, "dropping an unreadable message from the local store");
                 let sql = "DELETE FROM sends WHERE place = ?1 AND frame = ?2";
-                connection.execute(sql, params![place, frame]).map_err(failed)?;
+                connection.execute(sql, params![place, frame])?;
             }
         }
     }
     Ok(sends)
+}
+
+/// The decodable messages before the first damaged page and after the last one, oldest first.
+pub fn salvage(connection: &Connection) -> Result<Vec<Record>> {
+    let (mut rows, mut newest) = (Vec::new(), Vec::new());
+    unless_damaged(scan(connection, "ASC", &mut rows))?;
+    unless_damaged(scan(connection, "DESC", &mut newest))?;
+    let last = rows.last().map(|(place, _)| *place);
+    rows.extend(newest.into_iter().rev().filter(|(place, _)| Some(*place) > last));
+    let decode = |(_, frame): Row| Some((UnsentMessage::decode(&frame).ok()?, frame));
+    Ok(rows.into_iter().filter_map(decode).collect())
+}
+
+/// Appends rows until the end or an error.
+fn scan(connection: &Connection, order: &str, found: &mut Vec<Row>) -> Result<()> {
+    let mut all = connection.prepare(&format!("SELECT place, frame FROM sends ORDER BY place {order}"))?;
+    let mut rows = all.query([])?;
+    while let Some(row) = rows.next()? {
+        // A value of another type counts as undecodable.
+        found.push((row.get(0)?, row.get(1).unwrap_or_default()));
+    }
+    Ok(())
 }
