@@ -9,16 +9,18 @@ use std::time::Duration;
 use quinn::crypto::rustls::QuicClientConfig;
 use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 use throng_protocol::message;
 
 use crate::by_host;
 use crate::carrier::{Carrier, ConnectFailure};
+use crate::client_socket::ClientPort;
 use crate::link::{Link, LinkClosed};
 use crate::quic::QuicCarrier;
 use crate::settings::{CLIENT_CONNECT_TIMEOUT, client_transport, transport_without_datagrams};
 use crate::socket::{self, BindError};
 use crate::tls::{self, TlsError};
-use crate::web_socket_client::{self, WebSocketTarget};
+use crate::web_socket_client::{self, Tunnel, WebSocketTarget, WebSockets};
 
 /// A client's trust roots. Create one per process and clone it: clones share TLS session tickets.
 #[derive(Clone)]
@@ -36,11 +38,15 @@ struct Configs {
     tcp: Arc<ClientConfig>,
 }
 
+/// Builds a configuration for these ALPN protocols and TLS versions.
+type BuildConfig<'a> = &'a dyn Fn(&[&[u8]], tls::Versions) -> Result<ClientConfig, TlsError>;
+
 impl Configs {
-    fn new(quic: ClientConfig) -> Result<Self, TlsError> {
-        let mut tcp = quic.clone();
-        // The two ports of a host have different session tickets.
-        (tcp.alpn_protocols, tcp.resumption) = (Vec::new(), rustls::client::Resumption::default());
+    /// Builds the configurations separately, because the two ports of a host have different session tickets. WebSocket also accepts
+    /// TLS 1.2, which may be the newest version of a balancer or an inspecting firewall.
+    fn new(build: BuildConfig<'_>) -> Result<Self, TlsError> {
+        let quic = build(&[message::ALPN], tls::ONLY_TLS13)?;
+        let tcp = build(&[], rustls::ALL_VERSIONS)?;
         Ok(Self {
             quic: Arc::new(QuicClientConfig::try_from(quic).map_err(tls::config_error)?),
             tcp: Arc::new(tcp),
@@ -60,8 +66,9 @@ impl Trust {
     ///
     /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::system_roots`].
     pub fn system() -> Result<Self, TlsError> {
-        let config = tls::tcp_client_config_with(tls::system_verifier()?, &[message::ALPN])?;
-        Ok(Self::exact(Configs::new(config)?))
+        let verifier = tls::system_verifier()?;
+        Configs::new(&|alpn, versions| tls::tcp_client_config_with(verifier.clone(), alpn, versions))
+            .map(Self::exact)
     }
 
     /// Like [`Self::system`], with the system's CA certificates given in DER.
@@ -88,7 +95,24 @@ impl Trust {
 
     /// Trusts the CA certificates of a PEM file, and no others.
     pub fn ca_file(path: &Path) -> Result<Self, TlsError> {
-        Self::with_alpn(tls::load_roots(path)?, &[message::ALPN])
+        Self::private(&tls::load_roots(path)?)
+    }
+
+    /// Like [`Self::ca_file`], for a CA that is no file, such as an app's asset: certificates in PEM, or one in DER.
+    pub fn ca_bytes(bytes: &[u8]) -> Result<Self, TlsError> {
+        let invalid = |error: &dyn fmt::Display| {
+            tls::config_error(format_args!("the CA is no certificate in PEM or DER: {error}"))
+        };
+        let pem: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
+        let mut certificates = pem.map_err(|error| invalid(&error))?;
+        if certificates.is_empty() {
+            certificates.push(bytes.into());
+        }
+        let mut roots = rustls::RootCertStore::empty();
+        for certificate in certificates {
+            roots.add(certificate).map_err(|error| invalid(&error))?;
+        }
+        Self::private(&roots)
     }
 
     /// Trusts CA certificates in DER. Unusable ones are skipped; it is an error if none remains.
@@ -98,12 +122,12 @@ impl Trust {
         if taken == 0 {
             return Err(TlsError::Config("no CA certificate was given".to_owned()));
         }
-        Self::with_alpn(roots, &[message::ALPN])
+        Self::private(&roots)
     }
 
     /// Trusts no CA: a placeholder for callers that supply an endpoint with its own trust roots.
     pub fn nobody() -> Result<Self, TlsError> {
-        Self::with_alpn(rustls::RootCertStore::empty(), &[message::ALPN])
+        Self::private(&rustls::RootCertStore::empty())
     }
 
     #[cfg(any(all(test, feature = "server"), feature = "bare"))]
@@ -111,10 +135,13 @@ impl Trust {
         self.named.quic.clone()
     }
 
-    pub(crate) fn with_alpn(roots: rustls::RootCertStore, alpn: &[&[u8]]) -> Result<Self, TlsError> {
+    fn private(roots: &rustls::RootCertStore) -> Result<Self, TlsError> {
+        let named = Configs::new(&|alpn, versions| tls::tcp_client_config(roots.clone(), alpn, versions))?;
+        let by_host =
+            Configs::new(&|alpn, versions| tls::tcp_client_config_by_host(roots.clone(), alpn, versions));
         Ok(Self {
-            named: Configs::new(tls::tcp_client_config(roots.clone(), alpn)?)?,
-            by_host: Some(Configs::new(tls::tcp_client_config_by_host(roots, alpn)?)?),
+            named,
+            by_host: Some(by_host?),
         })
     }
 }
@@ -133,7 +160,7 @@ pub enum ConnectError {
     Closed { addr: SocketAddr, reason: LinkClosed },
 }
 
-/// A client's UDP socket, which can carry many links.
+/// A client's UDP socket, which can carry many links. If the socket fails, as when iOS reclaims it, the links migrate to a new one.
 #[derive(Debug)]
 pub struct ClientEndpoint {
     carrier: Arc<dyn Carrier>,
@@ -141,6 +168,8 @@ pub struct ClientEndpoint {
     by_host: Option<Arc<dyn Carrier>>,
     /// `None` over a custom carrier.
     trust: Option<Trust>,
+    /// `None` over a custom carrier.
+    port: Option<Arc<ClientPort>>,
 }
 
 impl ClientEndpoint {
@@ -166,21 +195,22 @@ impl ClientEndpoint {
         Self::open(socket::bind_any()?, trust, transport_without_datagrams())
     }
 
-    fn open(
+    pub(crate) fn open(
         socket: UdpSocket,
         trust: &Trust,
         transport: Arc<quinn::TransportConfig>,
     ) -> Result<Self, BindError> {
-        let endpoint = socket::endpoint(socket, None, None)?;
+        let port = ClientPort::new(socket)?;
         let carrier = |configs: &Configs| -> Arc<dyn Carrier> {
             let mut config = quinn::ClientConfig::new(configs.quic.clone());
             config.transport_config(transport.clone());
-            Arc::new(QuicCarrier::new(endpoint.clone(), Some(config)))
+            Arc::new(QuicCarrier::new(port.endpoint.clone(), Some(config)))
         };
         Ok(Self {
             carrier: carrier(&trust.named),
             by_host: trust.by_host.as_ref().map(carrier),
             trust: Some(trust.clone()),
+            port: Some(port),
         })
     }
 
@@ -190,13 +220,14 @@ impl ClientEndpoint {
             carrier,
             by_host: None,
             trust: None,
+            port: None,
         }
     }
 
     /// Connects to a server and checks that its certificate is for `server_name`. Gives up after
     /// [`CLIENT_CONNECT_TIMEOUT`]; wrap it in a shorter timeout where that is too long.
     pub async fn connect(&self, addr: SocketAddr, server_name: &str) -> Result<Arc<dyn Link>, ConnectError> {
-        connect(&*self.carrier, addr, server_name).await
+        self.connect_on(&*self.carrier, addr, server_name).await
     }
 
     /// Like [`Self::connect`] for a server without a configured name, where `host` resolved to `addr`. The certificate must be
@@ -207,7 +238,25 @@ impl ClientEndpoint {
             Some(trust) => trust.for_host(host).map_err(|failure| error(addr, failure))?.1,
             None => by_host::LOCAL.to_owned(),
         };
-        connect(&**self.by_host.as_ref().unwrap_or(&self.carrier), addr, &name).await
+        self.connect_on(&**self.by_host.as_ref().unwrap_or(&self.carrier), addr, &name)
+            .await
+    }
+
+    async fn connect_on(
+        &self,
+        carrier: &dyn Carrier,
+        addr: SocketAddr,
+        name: &str,
+    ) -> Result<Arc<dyn Link>, ConnectError> {
+        if let Some(Err(error)) = self.port.as_ref().map(|port| port.reopen(true)) {
+            let reason = format!("cannot open a UDP socket: {error}");
+            return Err(ConnectError::Start { addr, reason });
+        }
+        match tokio::time::timeout(CLIENT_CONNECT_TIMEOUT, carrier.connect(addr, name)).await {
+            Err(_) => Err(ConnectError::Timeout { addr }),
+            Ok(Err(failure)) => Err(error(addr, failure)),
+            Ok(Ok(established)) => Ok(established.link),
+        }
     }
 
     /// Connects by WebSocket to `addr`, which the target's host resolved to, and checks the certificate as for QUIC. `trust` applies only
@@ -216,6 +265,20 @@ impl ClientEndpoint {
     pub async fn connect_web_socket(
         &self,
         addr: SocketAddr,
+        target: WebSocketTarget<'_>,
+        trust: &Trust,
+    ) -> Result<Arc<dyn Link>, ConnectError> {
+        self.connect_web_socket_in(&WebSockets::default(), addr, None, target, trust)
+            .await
+    }
+
+    /// Like [`Self::connect_web_socket`], for a link that `group` can abort. With a tunnel, `addr` is the address of an HTTP proxy.
+    #[doc(hidden)]
+    pub async fn connect_web_socket_in(
+        &self,
+        group: &WebSockets,
+        addr: SocketAddr,
+        tunnel: Option<Tunnel<'_>>,
         target: WebSocketTarget<'_>,
         trust: &Trust,
     ) -> Result<Arc<dyn Link>, ConnectError> {
@@ -233,13 +296,31 @@ impl ClientEndpoint {
             ),
         };
         let tls = tls.map(|(configs, name)| (Arc::clone(&configs.tcp), name));
-        let connected = Box::pin(web_socket_client::connect(addr, target.url, tls)).await;
+        let connected = Box::pin(web_socket_client::connect(group, addr, tunnel, target.url, tls)).await;
         connected.map_err(|failure| error(addr, failure))
     }
 
     /// Migrates all links to a new UDP socket, as when a phone changes networks. On an error the old socket stays in use.
     pub fn rebind(&self) -> Result<SocketAddr, BindError> {
-        self.carrier.rebind()
+        match &self.port {
+            Some(port) => port.rebind(),
+            None => self.carrier.rebind(),
+        }
+    }
+
+    /// Closes the UDP socket immediately. The next QUIC connection attempt, or [`Self::rebind`], opens a new one.
+    #[doc(hidden)]
+    pub fn release_socket(&self) {
+        if let Some(port) = &self.port {
+            port.release();
+        }
+    }
+
+    /// Whether the system has no route to an IPv4 address, as on an IPv6-only network. Sends nothing. False over a custom carrier.
+    #[doc(hidden)]
+    pub fn lacks_route(&self, addr: std::net::SocketAddrV4) -> bool {
+        let connected = || UdpSocket::bind(socket::unspecified())?.connect(addr);
+        self.port.is_some() && connected().is_err()
     }
 
     /// The socket's address, which [`Self::rebind`] changes.
@@ -255,14 +336,6 @@ impl ClientEndpoint {
     /// Waits until all links have drained, so that peers can receive the close.
     pub async fn wait_idle(&self) {
         self.carrier.wait_idle().await;
-    }
-}
-
-async fn connect(carrier: &dyn Carrier, addr: SocketAddr, name: &str) -> Result<Arc<dyn Link>, ConnectError> {
-    match tokio::time::timeout(CLIENT_CONNECT_TIMEOUT, carrier.connect(addr, name)).await {
-        Err(_) => Err(ConnectError::Timeout { addr }),
-        Ok(Err(failure)) => Err(error(addr, failure)),
-        Ok(Ok(established)) => Ok(established.link),
     }
 }
 

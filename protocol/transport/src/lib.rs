@@ -35,6 +35,7 @@ pub mod build;
 mod by_host;
 pub mod carrier;
 pub mod client;
+mod client_socket;
 pub mod clock;
 #[cfg(feature = "server")]
 pub mod cluster;
@@ -138,6 +139,6 @@ pub use tls::TlsError;
 #[cfg(feature = "server")]
 pub use web_socket::WebSocketPort;
 #[doc(hidden)]
-pub use web_socket_client::WebSocketTarget;
+pub use web_socket_client::{Tunnel, WebSocketTarget, WebSockets};
 #[cfg(feature = "server")]
 pub use worker::HandedCounts;

@@ -121,6 +121,7 @@ impl ResetSecret {
 
 /// Creates an endpoint on a socket. With a secret, the peers of a previous process at this address get
 /// a valid stateless reset instead of waiting for their idle timeout.
+#[cfg(feature = "server")]
 pub(crate) fn endpoint(
     socket: UdpSocket,
     secret: Option<&ResetSecret>,
@@ -128,12 +129,19 @@ pub(crate) fn endpoint(
 ) -> Result<quinn::Endpoint, BindError> {
     let addr = local_addr(&socket)?;
     let runtime = GsoRuntime {
-        #[cfg(feature = "server")]
         _watched: secret.and_then(|_| crate::metrics::watch_drops(&socket)),
-        #[cfg(not(feature = "server"))]
-        _watched: None,
     };
     quinn::Endpoint::new(config(secret, addr), server, socket, Arc::new(runtime))
+        .map_err(|source| BindError::new(addr, source))
+}
+
+/// Creates an endpoint that only connects.
+pub(crate) fn client_endpoint(
+    socket: Arc<dyn quinn::AsyncUdpSocket>,
+    addr: SocketAddr,
+) -> Result<quinn::Endpoint, BindError> {
+    let runtime = Arc::new(GsoRuntime { _watched: None });
+    quinn::Endpoint::new_with_abstract_socket(config(None, addr), None, socket, runtime)
         .map_err(|source| BindError::new(addr, source))
 }
 
@@ -143,7 +151,7 @@ pub(crate) fn config_at(socket: &UdpSocket, secret: &ResetSecret) -> Result<Endp
     Ok(config(Some(secret), local_addr(socket)?))
 }
 
-fn local_addr(socket: &UdpSocket) -> Result<SocketAddr, BindError> {
+pub(crate) fn local_addr(socket: &UdpSocket) -> Result<SocketAddr, BindError> {
     socket
         .local_addr()
         .map_err(|source| BindError::new(unspecified(), source))

@@ -78,8 +78,8 @@ impl TcpTrust {
     }
 
     fn new(roots: RootCertStore) -> Result<Self, TlsError> {
-        let by_address = tls::tcp_client_config(roots.clone(), &[ALPN])?;
-        let by_host = tls::tcp_client_config_by_host(roots, &[ALPN])?;
+        let by_address = tls::tcp_client_config(roots.clone(), &[ALPN], tls::ONLY_TLS13)?;
+        let by_host = tls::tcp_client_config_by_host(roots, &[ALPN], tls::ONLY_TLS13)?;
         Ok(Self {
             by_address: TlsConnector::from(Arc::new(by_address)),
             by_host: TlsConnector::from(Arc::new(by_host)),

@@ -1,6 +1,6 @@
 //! Loads certificates and keys from PEM files and builds rustls configurations.
 //!
-//! Only TLS 1.3 is enabled (except for third-party HTTPS services), with ring passed explicitly as the provider and
+//! Only TLS 1.3 is enabled (except for third-party HTTPS services and a client's WebSocket), with ring passed explicitly as the provider and
 //! no early data (0-RTT). An error about a file names that file.
 
 #[cfg(feature = "server")]
@@ -13,13 +13,17 @@ use std::sync::Arc;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, KeyProvider};
 use rustls::sign::SigningKey;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 #[cfg(feature = "server")]
 pub use self::server::*;
 use crate::by_host;
+
+/// The TLS versions that a client offers.
+pub(crate) type Versions = &'static [&'static SupportedProtocolVersion];
+pub(crate) const ONLY_TLS13: Versions = &[&rustls::version::TLS13];
 
 /// Why certificates or keys cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -135,8 +139,12 @@ pub fn system_https_config(is_secure: bool) -> Result<impl std::any::Any + use<>
 }
 
 /// The configuration of a client that trusts these CAs.
-pub(crate) fn tcp_client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<ClientConfig, TlsError> {
-    let mut config = any_client_builder(keyless())?
+pub(crate) fn tcp_client_config(
+    roots: RootCertStore,
+    alpn: &[&[u8]],
+    versions: Versions,
+) -> Result<ClientConfig, TlsError> {
+    let mut config = any_client_builder(keyless(), versions)?
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
@@ -171,8 +179,8 @@ impl HttpsRoots {
         })))
     }
 
-    /// A `rustls::ClientConfig`, type-erased as reqwest takes it. It allows TLS 1.2 too, if rustls is built with it, because such
-    /// services may lack TLS 1.3.
+    /// A `rustls::ClientConfig`, type-erased as reqwest takes it. It allows TLS 1.2 too, because such services may lack
+    /// TLS 1.3.
     pub fn client_config(&self, alpn: &[&[u8]]) -> Result<impl std::any::Any + use<>, TlsError> {
         let mut config = ClientConfig::builder_with_provider(keyless())
             .with_safe_default_protocol_versions()
@@ -188,21 +196,23 @@ impl HttpsRoots {
 pub(crate) fn tcp_client_config_by_host(
     roots: RootCertStore,
     alpn: &[&[u8]],
+    versions: Versions,
 ) -> Result<ClientConfig, TlsError> {
     if roots.is_empty() {
         // The verifier needs at least one CA, and without one no name is trusted anyway.
-        return tcp_client_config(roots, alpn);
+        return tcp_client_config(roots, alpn, versions);
     }
     let by_name = by_host::webpki(roots).map_err(config_error)?;
-    tcp_client_config_with(by_host::verifier(by_name)?, alpn)
+    tcp_client_config_with(by_host::verifier(by_name)?, alpn, versions)
 }
 
 /// [`tcp_client_config`] with a verifier in place of a list of CAs.
 pub(crate) fn tcp_client_config_with(
     verifier: Arc<dyn ServerCertVerifier>,
     alpn: &[&[u8]],
+    versions: Versions,
 ) -> Result<ClientConfig, TlsError> {
-    let mut config = any_client_builder(keyless())?
+    let mut config = any_client_builder(keyless(), versions)?
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
@@ -212,9 +222,9 @@ pub(crate) fn tcp_client_config_with(
 
 type ClientBuilder = rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>;
 
-fn any_client_builder(provider: Arc<CryptoProvider>) -> Result<ClientBuilder, TlsError> {
+fn any_client_builder(provider: Arc<CryptoProvider>, versions: Versions) -> Result<ClientBuilder, TlsError> {
     ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(versions)
         .map_err(config_error)
 }
 

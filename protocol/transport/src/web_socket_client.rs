@@ -1,16 +1,20 @@
 //! Dials an edge's WebSocket port, for networks that block UDP.
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use futures_util::future::{BoxFuture, Fuse, FusedFuture, FutureExt};
 use rustls::{AlertDescription, ClientConfig};
 use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::client_async_with_config;
 use tokio_tungstenite::tungstenite::Error;
@@ -20,6 +24,9 @@ use tokio_tungstenite::tungstenite::http::HeaderValue;
 use crate::carrier::ConnectFailure;
 use crate::link::{Link, LinkClosed};
 use crate::web_socket_link::{self, SUBPROTOCOL, Side, Stream, WebSocketLink};
+
+/// The maximum size of a proxy's response to `CONNECT`.
+const PROXY_RESPONSE_BYTES_MAX: usize = 8 * 1024;
 
 /// An edge's WebSocket port.
 #[derive(Debug, Clone, Copy)]
@@ -32,14 +39,78 @@ pub struct WebSocketTarget<'a> {
     pub server_name: Option<&'a str>,
 }
 
+/// A tunnel through an HTTP proxy (RFC 9110, 9.3.6).
+#[derive(Clone, Copy)]
+pub struct Tunnel<'a> {
+    /// The edge's `host:port`, which the proxy resolves.
+    pub authority: &'a str,
+    /// The value of `Proxy-Authorization`.
+    pub authorization: Option<&'a str>,
+}
+
+impl fmt::Debug for Tunnel<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Tunnel").field(&self.authority).finish()
+    }
+}
+
+impl Tunnel<'_> {
+    /// Errors quote only the response's status, because a proxy's error page may repeat the credentials.
+    async fn open(self, socket: &mut TcpStream) -> io::Result<()> {
+        let mut request = format!("CONNECT {0} HTTP/1.1\r\nHost: {0}\r\n", self.authority);
+        if let Some(authorization) = self.authorization {
+            request += &format!("Proxy-Authorization: {authorization}\r\n");
+        }
+        socket.write_all((request + "\r\n").as_bytes()).await?;
+        // The edge sends nothing before the ClientHello, so this reads none of its bytes.
+        let mut response = Vec::new();
+        while !response.windows(4).any(|bytes| bytes == b"\r\n\r\n")
+            && response.len() < PROXY_RESPONSE_BYTES_MAX
+        {
+            if socket.read_buf(&mut response).await? == 0 {
+                break;
+            }
+        }
+        let status = response.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2..5));
+        let status = status.and_then(|digits| str::from_utf8(digits).ok()?.parse::<u16>().ok());
+        Err(io::Error::other(match status {
+            Some(200..300) => return Ok(()),
+            Some(407) => {
+                "the proxy refused the tunnel with HTTP 407; check its user name and password".to_owned()
+            }
+            Some(status) => format!(
+                "the proxy refused the tunnel to {} with HTTP {status}",
+                self.authority
+            ),
+            None => "the proxy did not respond with HTTP".to_owned(),
+        }))
+    }
+}
+
+/// The TCP sockets of one client. A link's socket outlives it for the close handshake, which a suspended app cannot wait for.
+#[derive(Debug, Default)]
+pub struct WebSockets(watch::Sender<()>);
+
+impl WebSockets {
+    /// Gives the sockets `linger` to close, and then aborts the rest. Their links must be closed or dropped.
+    pub async fn release(&self, linger: Duration) {
+        if !self.0.is_closed() && tokio::time::timeout(linger, self.0.closed()).await.is_err() {
+            self.0.send_replace(());
+            self.0.closed().await;
+        }
+    }
+}
+
 /// Connects to `addr`, with TLS if `tls` gives its configuration and the server's name.
 pub(crate) async fn connect(
+    group: &WebSockets,
     addr: SocketAddr,
+    tunnel: Option<Tunnel<'_>>,
     url: &str,
     tls: Option<(Arc<ClientConfig>, String)>,
 ) -> Result<Arc<dyn Link>, ConnectFailure> {
     let invalid = |error: &dyn ToString| ConnectFailure::Start(error.to_string());
-    if tls.is_none() && !addr.ip().is_loopback() {
+    if tls.is_none() && (tunnel.is_some() || !addr.ip().is_loopback()) {
         return Err(invalid(&"`ws://` is allowed only on the loopback interface"));
     }
     let mut request = url.into_client_request().map_err(|error| invalid(&error))?;
@@ -47,10 +118,13 @@ pub(crate) async fn connect(
     request
         .headers_mut()
         .insert("sec-websocket-protocol", subprotocol);
-    let socket = TcpStream::connect(addr).await.map_err(|error| invalid(&error))?;
+    let mut socket = TcpStream::connect(addr).await.map_err(|error| invalid(&error))?;
     socket.set_nodelay(true).map_err(|error| invalid(&error))?;
-    let received = Arc::default();
-    let socket = Counted(socket, Arc::clone(&received));
+    if let Some(tunnel) = tunnel {
+        tunnel.open(&mut socket).await.map_err(|error| invalid(&error))?;
+    }
+    let socket = Counted::new(socket, group);
+    let received = Arc::clone(&socket.received);
     let stream: Box<dyn Stream> = match tls {
         Some((config, name)) => {
             let name = ServerName::try_from(name).map_err(|error| invalid(&error))?;
@@ -83,9 +157,44 @@ fn tls_failure(error: &io::Error) -> ConnectFailure {
     }
 }
 
-/// A socket that counts the bytes that it receives, so that a slow transfer is not taken for silence.
-#[derive(Debug)]
-struct Counted(TcpStream, Arc<AtomicU64>);
+/// A socket that counts the bytes that it receives, so that a slow transfer is not taken for silence. It fails once its group aborts it.
+struct Counted {
+    socket: TcpStream,
+    received: Arc<AtomicU64>,
+    aborted: Fuse<BoxFuture<'static, ()>>,
+    /// Dropped after the socket, which [`WebSockets::release`] waits for.
+    _member: watch::Receiver<()>,
+}
+
+impl fmt::Debug for Counted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.socket.fmt(f)
+    }
+}
+
+impl Counted {
+    fn new(socket: TcpStream, group: &WebSockets) -> Self {
+        let mut abort = group.0.subscribe();
+        let aborted = async move {
+            if abort.changed().await.is_err() {
+                std::future::pending().await
+            }
+        };
+        Self {
+            socket,
+            received: Arc::default(),
+            aborted: aborted.boxed().fuse(),
+            _member: group.0.subscribe(),
+        }
+    }
+
+    fn socket(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TcpStream>> {
+        match self.aborted.is_terminated() || self.aborted.poll_unpin(context).is_ready() {
+            true => Err(io::ErrorKind::ConnectionAborted.into()),
+            false => Ok(Pin::new(&mut self.socket)),
+        }
+    }
+}
 
 impl AsyncRead for Counted {
     fn poll_read(
@@ -94,8 +203,8 @@ impl AsyncRead for Counted {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.0).poll_read(context, buffer);
-        self.1
+        let polled = self.socket(context)?.poll_read(context, buffer);
+        self.received
             .fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
         polled
     }
@@ -107,14 +216,90 @@ impl AsyncWrite for Counted {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
+        self.socket(context)?.poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        self.socket(context)?.poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        self.socket(context)?.poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+#[cfg(feature = "server")]
+mod tests {
+    use rustls_pki_types::PrivateKeyDer;
+    use rustls_pki_types::pem::PemObject;
+    use tokio_tungstenite::tungstenite::handshake::server::{Request, Response};
+
+    use super::*;
+    use crate::dev_ca::DevCa;
+    use crate::{ClientEndpoint, Trust, tls};
+
+    #[tokio::test]
+    #[expect(clippy::result_large_err, reason = "the signature of tungstenite's callback")]
+    async fn a_web_socket_opens_through_a_proxy_and_tls_1_2_and_is_released_without_the_peers_help() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
+        let (chain, key) = (
+            tls::load_certificates(&files.cert),
+            PrivateKeyDer::from_pem_file(&files.key),
+        );
+        let config =
+            rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let config = config.with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
+        let config = config
+            .with_no_client_auth()
+            .with_single_cert(chain.unwrap(), key.unwrap());
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let serve = async {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            let expected = b"CONNECT edge.test:443 HTTP/1.1\r\nHost: edge.test:443\r\n\r\n";
+            let mut request = expected.map(|_| 0);
+            socket.read_exact(&mut request).await.unwrap();
+            assert_eq!(request, *expected);
+            socket
+                .write_all(b"HTTP/1.0 200 OK\r\nVia: test\r\n\r\n")
+                .await
+                .unwrap();
+            let upgrade = |request: &Request, mut response: Response| {
+                let name = "sec-websocket-protocol";
+                response
+                    .headers_mut()
+                    .insert(name, request.headers()[name].clone());
+                Ok(response)
+            };
+            tokio_tungstenite::accept_hdr_async(acceptor.accept(socket).await.unwrap(), upgrade).await
+        };
+        let trust = Trust::ca_bytes(&std::fs::read(&files.ca).unwrap()).unwrap();
+        let (endpoint, group) = (ClientEndpoint::new(&trust).unwrap(), WebSockets::default());
+        let tunnel = Tunnel {
+            authority: "edge.test:443",
+            authorization: None,
+        };
+        let target = WebSocketTarget {
+            url: "wss://edge.test/",
+            host: "edge.test",
+            server_name: None,
+        };
+        let proxy = listener.local_addr().unwrap();
+        let (link, _deaf) = tokio::join!(
+            endpoint.connect_web_socket_in(&group, proxy, Some(tunnel), target, &trust),
+            serve
+        );
+        drop(link.unwrap());
+
+        tokio::time::pause();
+        let began = tokio::time::Instant::now();
+        group.release(Duration::from_millis(100)).await;
+        assert!(
+            began.elapsed() < Duration::from_millis(200),
+            "{:?}",
+            began.elapsed()
+        );
     }
 }

@@ -129,7 +129,7 @@ pub(crate) fn mutual_configs(
     server.alpn_protocols = vec![alpn.to_vec()];
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    let mut client = any_client_builder(provider())?
+    let mut client = any_client_builder(provider(), super::ONLY_TLS13)?
         .with_root_certificates(roots)
         .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
         .map_err(|error| identity.pair_error(&error))?;
