@@ -61,6 +61,16 @@ pub(crate) struct Address {
     pub(crate) url: Option<String>,
 }
 
+impl Address {
+    /// `host:port`, with an IPv6 address in brackets.
+    pub(crate) fn authority(&self) -> String {
+        match self.host.contains(':') {
+            true => format!("[{}]:{}", self.host, self.port),
+            false => format!("{}:{}", self.host, self.port),
+        }
+    }
+}
+
 impl FromStr for Address {
     type Err = AddressError;
 

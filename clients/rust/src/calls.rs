@@ -7,10 +7,14 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use throng_protocol::message::{Ask, Asked};
+use throng_protocol::session::client::Answer;
 use throng_protocol::vec_map::VecMap;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
+use crate::client::answer_of;
 use crate::driver::Command;
+use crate::error::RequestError;
 
 /// The maximum number of queued calls without a waiting caller; equals the default `requests_max`. A send outlives its future, so
 /// without a limit an application that keeps timing out while offline would exhaust its memory.
@@ -91,6 +95,20 @@ impl CallQueue {
         self.0.enqueued.notify_one();
         let queue = self.clone();
         Some(CallSlot { queue, number })
+    }
+
+    /// Makes a request without a client handle. The failure of an internal one is no [`Trouble`](crate::Trouble).
+    pub(crate) async fn ask<A: Ask>(&self, ask: A, is_internal: bool) -> Result<A::Answer, RequestError> {
+        answer_of(self.ask_any(Asked::from(ask), is_internal).await?)
+    }
+
+    pub(crate) async fn ask_any(&self, asked: Asked, is_internal: bool) -> Result<Answer, RequestError> {
+        let (reply, answer) = oneshot::channel();
+        let _slot = self.call(match is_internal {
+            true => Command::Internal { asked, reply },
+            false => Command::Ask { asked, reply },
+        });
+        answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
     }
 
     /// Enqueues a fire-and-forget command. Drops it if the queue is closed or [`DETACHED_MAX`] is reached.

@@ -2,6 +2,8 @@
 
 mod paging;
 mod screen;
+mod view;
+mod window;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -14,17 +16,22 @@ use throng_protocol::timeline::{NotLoaded, Timeline};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::PendingMessage;
 use crate::client::Client;
 use crate::error::RequestError;
 use crate::store::StoreError;
 use crate::subscription::SubscribeOptions;
 
 use screen::Screen;
+use window::{WINDOW_MIN, Window};
+
+pub use view::{ChatView, RowContent, RowKey, Splice, ViewDiff, ViewRow};
 
 /// A live view of a channel: its messages in their current state, including edits and hides from other devices.
 ///
-/// [`Self::show`] reads the view at any time, and [`Self::changed`] waits for the next update. Several `Chat`s of one
-/// channel share a subscription, which ends when the last one is dropped.
+/// [`Self::next_diff`] yields its rows as diffs, with the user's pending messages, and [`Self::set_window`] bounds them.
+/// Alternatively, [`Self::show`] reads the timeline at any time, and [`Self::changed`] waits for the next update. Several `Chat`s of
+/// one channel share a subscription, which ends when the last one is dropped.
 ///
 /// In a channel that is too busy to read, the view has the newest messages and gaps between them: see
 /// [`Timeline::skipped`]. The messages that it shows are kept current all the same.
@@ -33,7 +40,7 @@ pub struct Chat {
     followed: Arc<Followed>,
     /// The version that the application has last seen.
     shown: AtomicU64,
-    hides_replies: bool,
+    window: watch::Sender<Window>,
 }
 
 /// A channel's shared state and its update task, which is aborted when the channel's last [`Chat`] is dropped.
@@ -42,13 +49,15 @@ pub(crate) struct Followed {
     screen: Arc<Screen>,
     _task: AbortOnDropHandle<()>,
     /// For a view of an index: the channel, whose subscription it needs.
-    _channel: Option<Arc<Self>>,
+    channel: Option<Chat>,
 }
 
 impl Followed {
     /// The user's own message was acknowledged. It is shown even if its range is skipped.
-    pub(crate) fn note_sent(&self, position: Position) {
-        self.screen.note_sent(position);
+    ///
+    /// Call it before the message leaves the outbox: its pending row then stays until the timeline has the entry.
+    pub(crate) fn note_sent(&self, position: Position, message: &PendingMessage) {
+        self.screen.note_sent(position, message);
     }
 
     /// Changes the timelines of the channel and of its indexes, and redraws those for which `update` returns `true`.
@@ -92,7 +101,7 @@ impl Client {
         let followed = Arc::new(Followed {
             screen,
             _task: AbortOnDropHandle::new(task),
-            _channel: None,
+            channel: None,
         });
         chats.insert(key, Arc::downgrade(&followed));
         drop(chats);
@@ -125,13 +134,14 @@ impl Client {
     ) -> Result<Chat, StoreError> {
         // These options change nothing for the other chats.
         let options = SubscribeOptions::default().allow_skip(true);
-        let whole = self.chat_with(group, channel, options)?.followed;
-        let screen = whole.screen.add_index(index);
-        let task = tokio::spawn(Arc::clone(&screen).follow_index(index, Arc::clone(&whole.screen)));
+        let whole = self.chat_with(group, channel, options)?;
+        let channel = Arc::clone(&whole.followed.screen);
+        let screen = channel.add_index(index);
+        let task = tokio::spawn(Arc::clone(&screen).follow_index(index, channel));
         let followed = Followed {
             screen,
             _task: AbortOnDropHandle::new(task),
-            _channel: Some(whole),
+            channel: Some(whole),
         };
         Ok(Chat::on(Arc::new(followed), false))
     }
@@ -163,17 +173,47 @@ impl Client {
 impl Chat {
     fn on(followed: Arc<Followed>, hides_replies: bool) -> Self {
         let shown = AtomicU64::new(followed.screen.versions.borrow().0);
+        let window = watch::Sender::new(Window {
+            hides_replies,
+            ..Window::default()
+        });
+        followed.screen.windows.lock().push(window.subscribe());
         Self {
             followed,
             shown,
-            hides_replies,
+            window,
         }
+    }
+
+    /// Bounds the chat to this many messages, and at least 8: the newest quarter, and the rest around [`Self::set_position`].
+    /// The others become gaps, which load again. Choose many screens, such as 1,000. Pins are never evicted.
+    ///
+    /// The chats of a channel share their messages, so memory is freed only while each of them has a window.
+    pub fn set_window(&self, messages: usize) {
+        self.window
+            .send_modify(|window| window.messages = Some(messages.max(WINDOW_MIN)));
+        self.followed.screen.redraw();
+        if let Some(channel) = &self.followed.channel {
+            channel.set_window(messages);
+        }
+    }
+
+    /// Centres the window on a message that the user is reading, so that new messages do not evict it. `None`, the default, follows
+    /// the newest message. [`Self::load`] sets the position to its anchor.
+    pub fn set_position(&self, seq: Option<Seq>) {
+        self.window.send_if_modified(|window| {
+            std::mem::replace(&mut window.position, seq) != seq && window.messages.is_some()
+        });
+    }
+
+    fn hides_replies(&self) -> bool {
+        self.window.borrow().hides_replies
     }
 
     /// Calls `read` with the current timeline; see [`Timeline::rows`] and [`Timeline::reactions`].
     /// Updates are blocked during the call, so keep it short.
     pub fn show<T>(&self, read: impl FnOnce(&Timeline) -> T) -> T {
-        self.followed.screen.read(self.hides_replies, |timeline| {
+        self.followed.screen.read(self.hides_replies(), |timeline| {
             self.shown.store(self.version(), Ordering::SeqCst);
             read(timeline)
         })
@@ -226,14 +266,16 @@ impl Chat {
 
     /// Loads a page of up to 300 entries before or after `anchor`, typically when the user scrolls to a
     /// [`Row::NotLoaded`](crate::Row::NotLoaded), and up to 32 more while they have no message to show. Older entries
-    /// that the local store has are loaded without the network.
+    /// that the local store has are loaded without the network, and with a window also newer ones.
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let screen = &self.followed.screen;
+        let is_newest = (anchor, direction) == (Seq(0), Direction::Before);
+        self.set_position((!is_newest).then_some(anchor));
         if let Some(index) = screen.index {
             return screen.load_indexed(index, anchor, direction).await.map(drop);
         }
-        screen.scroll(anchor, direction, self.hides_replies).await?;
-        screen.search(anchor, direction, self.hides_replies).await
+        screen.scroll(anchor, direction, self.hides_replies()).await?;
+        screen.search(anchor, direction, self.hides_replies()).await
     }
 
     /// Loads the newest entries of a gap, when the user scrolls up to it.

@@ -535,36 +535,6 @@ impl Client {
         std::mem::take(&mut self.shared.restored.lock())
     }
 
-    /// Moves to a new UDP socket. Call it when the operating system reports a network change.
-    ///
-    /// The connection migrates; if the edge does not respond on it, the client reconnects. All clients that share the
-    /// socket move with it.
-    pub async fn rebind(&self) -> Result<(), RequestError> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.controls.send(Control::Rebind(reply)).await;
-        answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
-    }
-
-    /// Suspends the client, for a mobile app that moves to the background. It flushes read positions and delivery acks,
-    /// disconnects, and sends nothing until [`Self::foreground`].
-    ///
-    /// New requests are queued and subscriptions are kept. Returns once the edge has been notified; the process may
-    /// then be frozen.
-    pub async fn background(&self) {
-        let (reply, answer) = oneshot::channel();
-        if self.controls.send(Control::Background(reply)).await.is_ok() {
-            let _ = answer.await;
-        }
-    }
-
-    /// Resumes after [`Self::background`], when the app is visible again or woken by a push: reconnects immediately and
-    /// continues all requests and subscriptions.
-    pub async fn foreground(&self) -> Result<(), RequestError> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.controls.send(Control::Foreground(reply)).await;
-        answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
-    }
-
     /// Fault injection: aborts the current connection, after which the client reconnects. Returns the number of
     /// requests that were in flight, or `None` without a connection.
     pub async fn drop_connection(&self) -> Option<usize> {
@@ -581,7 +551,7 @@ impl Client {
     }
 
     /// Closes the session: pending requests fail, subscriptions end and positions are saved. Returns once the edge has
-    /// been notified.
+    /// been notified, and the sockets and the local store's file are released.
     pub async fn close(&self) {
         let (reply, answer) = oneshot::channel();
         if self.controls.send(Control::Close(reply)).await.is_ok() {
@@ -597,12 +567,7 @@ impl Client {
     }
 
     pub(crate) async fn ask_any(&self, asked: Asked) -> Result<Answer, RequestError> {
-        let (reply, answer) = oneshot::channel();
-        let command = match self.is_internal {
-            true => Command::Internal { asked, reply },
-            false => Command::Ask { asked, reply },
-        };
-        self.command(command, answer).await
+        self.commands.ask_any(asked, self.is_internal).await
     }
 
     pub(crate) async fn ask_expiring(

@@ -10,6 +10,8 @@ use throng_protocol::ids::DeviceId;
 use throng_transport::{ClientEndpoint, TlsError, Trust};
 
 use crate::driver::DEFAULT_SERVER_NAME;
+use crate::outbox::upload::Uploader;
+use crate::proxy::Proxy;
 use crate::store::{LocalStore, MemoryStore};
 
 /// A [`TokenSource`] failed to provide a token.
@@ -75,7 +77,8 @@ pub struct ClientConfig {
     /// Identifies this installation. For [`crate::Client::register_device`] it must be stable, and unique among the user's
     /// devices.
     pub device: DeviceId,
-    /// A UDP socket shared with other clients of this process; `None` opens a new one.
+    /// A UDP socket shared with other clients of this process; `None` opens a new one. A shared socket stays open
+    /// while this client is suspended.
     pub endpoint: Option<Arc<ClientEndpoint>>,
     /// Persists unacknowledged messages and subscription positions across restarts.
     pub store: Arc<dyn LocalStore>,
@@ -129,5 +132,37 @@ impl ClientConfig {
         device: DeviceId,
     ) -> Result<Self, TlsError> {
         Ok(Self::new(edges, Trust::system()?, tokens, device))
+    }
+}
+
+/// The options of [`crate::Client::start_with`] and [`crate::Client::connect_with`].
+#[derive(Debug, Clone, Default)]
+pub struct StartOptions {
+    pub(crate) in_background: bool,
+    pub(crate) proxy: Option<Proxy>,
+    pub(crate) uploader: Option<Arc<dyn Uploader>>,
+}
+
+impl StartOptions {
+    /// Starts the client suspended, as after [`crate::Client::background`]: for a process that a push or a background task
+    /// has launched. [`crate::Client::connect_with`] ignores it.
+    #[must_use]
+    pub fn in_background(mut self, in_background: bool) -> Self {
+        self.in_background = in_background;
+        self
+    }
+
+    /// Dials the edges' `wss://` URLs through an HTTP proxy, which resolves their hosts. QUIC and file transfers do not use it.
+    #[must_use]
+    pub fn proxy(mut self, proxy: Proxy) -> Self {
+        self.proxy = Some(proxy);
+        self
+    }
+
+    /// Sets the HTTP client that uploads the files of [enqueued](crate::Client::enqueue) messages.
+    #[must_use]
+    pub fn uploader(mut self, uploader: Arc<dyn Uploader>) -> Self {
+        self.uploader = Some(uploader);
+        self
     }
 }

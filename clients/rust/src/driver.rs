@@ -10,17 +10,24 @@ mod dial;
 mod edges;
 mod failover;
 mod fallback;
+mod lifecycle;
+mod login;
 mod mobility;
+mod nat64;
 mod online;
+mod outbox;
 mod race;
 mod rate_limits;
 mod reactions;
 mod receipts;
 mod reports;
+mod silence;
 mod sinks;
 mod token;
 
-use std::sync::{Arc, Weak};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -28,7 +35,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, GroupId, Position, Ts};
+use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId, Position, Ts};
 use throng_protocol::message::{Asked, Ban, Mute, Place, React, ReactionChanged, SetNotifications, Welcome};
 use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
@@ -39,17 +46,20 @@ use throng_transport::ClientEndpoint;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::address::Transport;
 use crate::calls::CallQueue;
 use crate::chat::Followed;
 use crate::client::{Ack, PendingSend};
-use crate::config::ClientConfig;
+use crate::config::{ClientConfig, StartOptions};
 use crate::error::{CloseReason, ConnectError, RequestError};
 use crate::inbox::Inboxes;
 use crate::list_updates::{ListUpdates, Update};
+use crate::outbox::OutboxHandle;
 use crate::profiles::ProfileCache;
 use crate::removals::Removals;
 use crate::session::{State, Watched};
 use crate::signals::{Listeners, TypingThrottle};
+use crate::store::StoreLease;
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
@@ -59,11 +69,16 @@ use dial::Dialler;
 use edges::Edges;
 use failover::{Failover, Returns};
 use fallback::Fallback;
+use lifecycle::Lifecycle;
+pub(crate) use lifecycle::Transition;
+use login::Login;
 use mobility::Mobility;
+use outbox::OutboxDriver;
 use rate_limits::RateLimits;
 pub(crate) use receipts::ReceiptWatch;
 pub(crate) use reports::ReadCalls;
 use reports::Reports;
+use silence::Silence;
 use sinks::Sink;
 use token::Token;
 
@@ -72,8 +87,6 @@ use token::Token;
 const DIAL_MIN: Duration = Duration::from_secs(2);
 /// The maximum timeout of a handshake race, equal to the transport's handshake timeout.
 const DIAL_MAX: Duration = Duration::from_secs(10);
-/// How long to wait for the endpoint to transmit a connection close.
-const CLOSE_LINGER: Duration = Duration::from_millis(500);
 /// The delay between the application's progress and saving the subscription positions.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -84,8 +97,14 @@ type Answered<T> = oneshot::Sender<Result<T, RequestError>>;
 #[derive(Debug)]
 pub(crate) enum Command {
     Send {
-        message: UnsentMessage,
+        message: Box<UnsentMessage>,
         reply: Answered<Ack>,
+    },
+    Enqueue {
+        message: Box<UnsentMessage>,
+        /// The originals of the message's local files.
+        sources: Vec<PathBuf>,
+        reply: Answered<ClientMessageId>,
     },
     Ask {
         asked: Asked,
@@ -139,8 +158,8 @@ pub(crate) enum Expiring {
 #[derive(Debug)]
 pub(crate) enum Control {
     Rebind(Answered<()>),
-    /// Disconnect gracefully, and send nothing until `Foreground`.
-    Background(oneshot::Sender<()>),
+    /// Answered with the number of pending messages.
+    Lifecycle(Transition, oneshot::Sender<usize>),
     Foreground(Answered<()>),
     DropConnection(oneshot::Sender<Option<usize>>),
     Freeze(Duration, oneshot::Sender<()>),
@@ -152,6 +171,7 @@ pub(crate) enum Control {
 pub(crate) struct Shared {
     pub(crate) consumed: Mutex<VecMap<Key, Consumed>>,
     pub(crate) restored: Mutex<Vec<PendingSend>>,
+    pub(crate) outbox: OnceLock<OutboxHandle>,
     pub(crate) signals: Listeners,
     pub(crate) reaction_changes: Listeners<ReactionChanged>,
     pub(crate) typing: TypingThrottle,
@@ -170,6 +190,8 @@ pub(crate) struct Shared {
     pub(crate) read: Mutex<VecMap<Key, ReadCalls>>,
     /// The last activity report that the driver has not taken over.
     pub(crate) activity: Mutex<Option<bool>>,
+    /// The number of messages that were pending when the client closed.
+    pub(crate) pending_at_close: AtomicUsize,
 }
 
 impl Shared {
@@ -208,7 +230,8 @@ fn place(group: &GroupId, channel: &ChannelId, position: Position) -> Place {
 #[derive(Debug)]
 enum Reply {
     Send {
-        message: UnsentMessage,
+        /// The message's number in the outbox.
+        number: u64,
         reply: Answered<Ack>,
     },
     Ask(Answered<Answer>),
@@ -248,9 +271,9 @@ enum Leave {
     Move,
     /// Reconnect without backoff: the network has changed, or the app has returned to the foreground.
     ReconnectNow,
-    /// Suspend, because the app has moved to the background.
-    Suspend(oneshot::Sender<()>),
-    /// Close permanently.
+    /// Suspend, because the app is in the background or has no network.
+    Suspend,
+    /// Close permanently, unless [`Driver::retries_after`] the reason.
     Close(CloseReason, Option<oneshot::Sender<()>>),
 }
 
@@ -265,6 +288,7 @@ pub(crate) struct Driver {
     shared: Arc<Shared>,
     watched: Watched,
     replies: VecMap<OpId, Reply>,
+    outbox: OutboxDriver,
     sinks: VecMap<Key, Sink>,
     last_sink: u64,
     /// Dropped subscriptions whose `Unsubscribe` is waiting for room in the state machine.
@@ -297,7 +321,10 @@ pub(crate) struct Driver {
     /// Failures since the last welcome.
     attempts: u32,
     backoff: Backoff,
+    silence: Silence,
     mobility: Mobility,
+    lifecycle: Lifecycle,
+    login: Login,
     untrusted: usize,
     rate_limits: RateLimits,
 }
@@ -305,6 +332,7 @@ pub(crate) struct Driver {
 impl Driver {
     pub(crate) fn new(
         config: ClientConfig,
+        options: StartOptions,
         endpoint: Arc<ClientEndpoint>,
         commands: CallQueue,
         controls: mpsc::Receiver<Control>,
@@ -325,11 +353,11 @@ impl Driver {
             machine,
             random: StdRng::seed_from_u64(config.seed),
             edges: Edges::new(config.edges.clone()),
-            dialler: Arc::new(Dialler {
-                endpoint,
-                trust: config.trust.clone(),
-                server_name: config.server_name.clone(),
-            }),
+            outbox: OutboxDriver::new(&shared, &*config.store, options.uploader),
+            dialler: Arc::new(Dialler::new(&config, endpoint, options.proxy)),
+            silence: Silence::new(config.seed),
+            lifecycle: Lifecycle::new(options.in_background, StoreLease::new(&config.store)),
+            login: Login::default(),
             config,
             epoch: Instant::now(),
             commands,
@@ -366,6 +394,9 @@ impl Driver {
             rate_limits: RateLimits::default(),
         };
         driver.restore()?;
+        if options.in_background {
+            driver.start_suspended();
+        }
         Ok(driver)
     }
 
@@ -386,21 +417,24 @@ impl Driver {
                     },
                     None,
                 ) if self.edges.exclude_current() => self.failure = Some(text),
+                Leave::Close(reason, None) if self.retries_after(&reason) => {}
                 Leave::Close(reason, completion) => break (reason, completion),
-                Leave::Suspend(completion) => self.mobility.background_reply = Some(completion),
+                Leave::Suspend => {}
                 Leave::ReconnectNow => self.reset_backoff(),
                 Leave::Move => tracing::debug!(edge = %self.address, "moving to another edge"),
                 Leave::Reconnect(reason) => {
                     tracing::debug!(%reason, edge = %self.address, "reconnecting");
                     self.welcomed = false;
+                    self.login.failures = 0;
                     self.failure = Some(reason);
                 }
             }
         };
         self.end(&reason);
         if completion.is_some() {
-            self.linger().await;
+            self.release_sockets(!self.lifecycle.is_suspended).await;
         }
+        tracing::info!(code = reason.code_name(), "closed");
         self.watched.note(None);
         self.watched.rate_limits.send_replace(Vec::new());
         self.watched.state.send_replace(State::Closed(reason));
@@ -409,20 +443,17 @@ impl Driver {
         }
     }
 
-    /// Waits briefly for the queued connection close to be sent. Skipped if the application supplied the endpoint, which may be shared.
-    async fn linger(&mut self) {
-        if self.config.endpoint.is_none() {
-            let _ = tokio::time::timeout(CLOSE_LINGER, self.dialler.endpoint.wait_idle()).await;
-        }
-    }
-
     fn end(&mut self, reason: &CloseReason) {
         // Handle the queued calls that the close has overtaken, so that their messages are stored behind the earlier ones.
         self.take_commands();
+        self.shared
+            .pending_at_close
+            .store(self.pending_messages(), Ordering::SeqCst);
         let now_ms = self.now_ms();
         self.machine
             .abort(now_ms, &MachineError::Closed(reason.to_string()));
         self.turn();
+        self.close_outbox();
         for place in self.positions_to_save(Shared::at_close) {
             self.save_position_at_once(&place);
         }
@@ -435,13 +466,15 @@ impl Driver {
         self.shared.list_updates.close();
         self.shared.profiles.close();
         self.shared.inboxes.session_changed();
+        self.lifecycle.store = None;
     }
 
     fn now_ms(&self) -> u64 {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The earliest of the timers: the state machine's, the position save, the next read report, handshake race and check of a paused flow.
+    /// The earliest of the timers: the state machine's, the position save, the next read report, handshake race, check of a paused flow
+    /// and end of a flush.
     fn wake_at(&self) -> Instant {
         let machine = self
             .machine
@@ -454,6 +487,7 @@ impl Driver {
             self.reports.at(),
             self.failover.at,
             self.fallback.pause_at,
+            self.lifecycle.deadline(),
         ]
         .into_iter()
         .flatten()
@@ -469,8 +503,8 @@ impl Driver {
     fn handle_wake(&mut self) {
         let now_ms = self.now_ms();
         self.machine.handle_timeout(now_ms);
-        if self.save_at.is_some_and(|at| at <= Instant::now()) {
-            self.save_at = None;
+        // A timer must not lock a suspended store: the process may be frozen at any moment.
+        if self.save_at.take_if(|at| *at <= Instant::now()).is_some() && self.lifecycle.store.is_some() {
             self.save_handled();
         }
         self.send_reports();
@@ -487,7 +521,7 @@ impl Driver {
             while let Some(event) = self.machine.poll_event() {
                 self.handle_event(event);
             }
-            if !self.update_receipt_watch() {
+            if !self.update_receipt_watch() && !self.advance_outbox() {
                 break;
             }
         }
@@ -570,6 +604,7 @@ impl Driver {
                 let unserved = self.unserved.as_deref();
                 refusal.or(unserved).or(self.last_timeout.as_deref()).or(silent)
             }
+            false if !self.lifecycle.has_network => Some("the device has no network"),
             false => self.failure.as_deref(),
         });
     }
@@ -594,7 +629,8 @@ impl Driver {
         self.shared.list_updated(Update::Changed);
         self.attempts = 0;
         self.backoff.reset();
-        self.untrusted = 0;
+        (self.untrusted, self.login) = (0, Login::default());
+        tracing::info!(edge = %self.edge, transport = %Transport::of(&self.address), "connected");
         self.connection += 1;
         self.reset_failover();
         self.watched.state.send_replace(State::Open {

@@ -13,6 +13,9 @@ use throng_protocol::session::client::{CommandError, LIMITED_WAIT_MS_MAX, Reques
 /// recognise a client that gave up by the absence of a code.
 const TIMED_OUT: &str = "request timed out";
 
+/// The text that identifies a cancelled send in the same way.
+const CANCELLED: &str = "the message was cancelled";
+
 /// The pause after a temporary failure. Most attempts have already waited for the request deadline.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -41,11 +44,12 @@ pub type SendError = RequestError;
 
 impl RequestError {
     /// The name of [`Self::code`], as in all SDKs. Without a code it is `timeout` at the request deadline, `closed`
-    /// for a closed client, `local` for a failure of the local store or socket, and `unknown` for a code that this build
+    /// for a closed client, `cancelled` after [`Client::cancel_send`](crate::Client::cancel_send), `local` for a failure of the local store or socket, and `unknown` for a code that this build
     /// does not know.
     pub fn code_name(&self) -> &'static str {
         match (self.code, self.number, self.class) {
             (Some(code), _, _) => code.name(),
+            (None, 0, Class::Fatal) if self.text == CANCELLED => "cancelled",
             (None, 0, Class::Fatal) => "closed",
             (None, 0, _) if self.text == TIMED_OUT => Code::Timeout.name(),
             (None, 0, _) => "local",
@@ -82,6 +86,13 @@ impl RequestError {
 
     pub(crate) fn closed() -> Self {
         Self::local(Class::Fatal, "the client is closed")
+    }
+
+    pub(crate) fn cancelled(outcome_unknown: bool) -> Self {
+        Self {
+            outcome_unknown,
+            ..Self::local(Class::Fatal, CANCELLED)
+        }
     }
 
     pub(crate) fn from_wire(error: &message::Error) -> Self {
@@ -162,7 +173,7 @@ impl From<InvalidCursor> for RequestError {
     }
 }
 
-/// The reason why a client is closed.
+/// The reason why a client is closed, or why its first session cannot be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CloseReason {
     /// The application closed it.
@@ -179,13 +190,13 @@ pub enum CloseReason {
         /// The server's error message.
         text: String,
     },
-    /// No edge presented a trusted certificate, or none supports this protocol.
+    /// No edge presented a trusted certificate, or none supports this protocol. A started client keeps retrying.
     #[error(
         "TLS handshake failed with every edge: {0}; if the edges use a private CA, pass its certificate to the client \
          (`ca_cert` in cluster.json), and if their certificates name another host, set the server name"
     )]
     Untrusted(String),
-    /// The token source failed before the first connection.
+    /// The token source failed before the first session. A started client keeps retrying.
     #[error(transparent)]
     Token(#[from] crate::config::TokenError),
 }

@@ -3,6 +3,7 @@
 use throng_protocol::ids::{ChannelId, FileId, GroupId, Position};
 use throng_protocol::message::{PrepareUpload, ReadFiles, UNSENT};
 
+use crate::calls::CallQueue;
 use crate::client::Client;
 use crate::error::RequestError;
 
@@ -47,7 +48,7 @@ impl Client {
         size: u64,
         media_type: &str,
     ) -> Result<Option<UploadUrl>, RequestError> {
-        let prepare = PrepareUpload {
+        let file = PrepareUpload {
             request: UNSENT,
             group: group.clone(),
             channel: channel.clone(),
@@ -55,16 +56,7 @@ impl Client {
             size,
             media_type: media_type.to_owned(),
         };
-        let upload = self.ask(prepare).await?;
-        let headers = upload
-            .headers
-            .into_iter()
-            .map(|header| (header.name, header.value));
-        Ok((!upload.stored).then(|| UploadUrl {
-            url: upload.url,
-            headers: headers.collect(),
-            expires_in_ms: upload.expires_in_ms,
-        }))
+        prepare(&self.commands, file).await
     }
 
     /// Reads download URLs for the attachments of a message and their thumbnails.
@@ -86,4 +78,21 @@ impl Client {
             expires_in_ms: found.expires_in_ms,
         })
     }
+}
+
+/// Returns where to `PUT` a file; `None` if it is stored.
+pub(crate) async fn prepare(
+    calls: &CallQueue,
+    file: PrepareUpload,
+) -> Result<Option<UploadUrl>, RequestError> {
+    let upload = calls.ask(file, false).await?;
+    let headers = upload
+        .headers
+        .into_iter()
+        .map(|header| (header.name, header.value));
+    Ok((!upload.stored).then(|| UploadUrl {
+        url: upload.url,
+        headers: headers.collect(),
+        expires_in_ms: upload.expires_in_ms,
+    }))
 }

@@ -11,6 +11,8 @@
 //!  Subscription ◄─ entries ───┴── Link (throng-transport): control stream, live lanes, bulk
 //! ```
 //!
+//! A bot or service receives with [`Subscription::recv_annotated`], and a user interface displays a [`Chat`].
+//!
 //! Each client is one tokio task. A slow [`Subscription`] applies backpressure; deliveries are never dropped, unless
 //! it allows skipping ([`SubscribeOptions`]), as a [`Chat`] does.
 //!
@@ -32,6 +34,7 @@ mod files;
 mod groups;
 mod hidden;
 mod inbox;
+mod lifecycle;
 mod list_updates;
 mod listing;
 mod live_list;
@@ -40,10 +43,12 @@ mod mentions;
 mod moderation;
 mod notifications;
 mod offline_cache;
+mod outbox;
 mod outgoing;
 mod pages;
 mod presence;
 mod profiles;
+mod proxy;
 mod push;
 mod rate_limit;
 mod reacting;
@@ -67,9 +72,9 @@ mod unsent;
 
 pub use address::{AddressError, Transport};
 pub use channels::{Channels, GroupChannel};
-pub use chat::Chat;
+pub use chat::{Chat, ChatView, RowContent, RowKey, Splice, ViewDiff, ViewRow};
 pub use client::{Ack, Changed, Client, Expansion, Fenced, Page, PendingSend};
-pub use config::{ClientConfig, StaticToken, TokenError, TokenSource, token_fn};
+pub use config::{ClientConfig, StartOptions, StaticToken, TokenError, TokenSource, token_fn};
 pub use error::{CloseReason, ConnectError, RequestError, SendError};
 pub use files::{FileUrls, UploadUrl};
 pub use groups::Groups;
@@ -80,9 +85,13 @@ pub use members::{Member, MemberPage, MemberQuery};
 pub use mentions::Mentioned;
 pub use moderation::{BanOptions, BannedUser, ReportedMessage};
 pub use notifications::{Notifications, NotifyScope};
+pub use outbox::copies::LocalFile;
+pub use outbox::upload::{TransferError, Upload, UploadProgress, Uploader};
+pub use outbox::{CancelOutcome, Outbox, PendingMessage, SendStatus};
 pub use outgoing::OutgoingMessage;
 pub use pages::AnnotatedPage;
 pub use profiles::{Heading, HeadingUpdate, Profile, ProfileChange, ProfileChanges, ProfileUpdate};
+pub use proxy::{InvalidProxy, Proxy};
 pub use push::{NotificationReview, PushedMessage};
 pub use rate_limit::RateLimit;
 pub use reacting::{OwnReactions, ReactionChange, ReactionChanges, ReactionState, ReactorPage};
@@ -96,7 +105,7 @@ pub use store::{LocalStore, MemoryStore, StoreError, Stored, StoredSend};
 pub use subscription::{Delivery, Event, From, SubscribeOptions, Subscription, Update};
 pub use threads::IndexedPage;
 #[cfg(feature = "files")]
-pub use transfer::TransferError;
+pub use transfer::HttpUploader;
 pub use unread::{Totals, Unread};
 pub use unsent::UnsentMessage;
 

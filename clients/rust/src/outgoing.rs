@@ -4,7 +4,10 @@
 //! a private field and a method of [`OutgoingMessage`], and a field of the `Send` frame. From `into_unsent` on, the
 //! driver and the local store handle that frame as a whole.
 
+use std::path::PathBuf;
+
 use bytes::Bytes;
+use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId, Position, RoleId, UserGroupId, UserId};
 use throng_protocol::model::{Attachment, Mentions};
 use throng_protocol::session::client::Draft;
@@ -13,9 +16,10 @@ use tokio::sync::oneshot;
 use crate::client::{Ack, Client, new_id};
 use crate::driver::Command;
 use crate::error::SendError;
+use crate::outbox::copies::LocalFile;
 use crate::unsent::UnsentMessage;
 
-/// A message and its options, for [`Client::send_message`].
+/// A message and its options, for [`Client::enqueue`] or [`Client::send_message`].
 ///
 /// Limits are checked when the message is sent. Methods that take a list add to it; the others replace the previous
 /// value.
@@ -29,7 +33,7 @@ use crate::unsent::UnsentMessage;
 /// # Ok::<(), throng_client::NameError>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "pass the message to `Client::send_message`"]
+#[must_use = "pass the message to `Client::enqueue` or `Client::send_message`"]
 pub struct OutgoingMessage {
     id: Option<ClientMessageId>,
     /// The body, and the options that were released as part of [`Draft`].
@@ -38,7 +42,13 @@ pub struct OutgoingMessage {
     silent: bool,
     thread: Option<Position>,
     also_in_channel: bool,
-    attachments: Vec<Attachment>,
+    attachments: Vec<Attached>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Attached {
+    Uploaded(Attachment),
+    Local(LocalFile),
 }
 
 impl OutgoingMessage {
@@ -146,7 +156,13 @@ impl OutgoingMessage {
 
     /// Attaches a file that this user has uploaded to the channel: at most ten, each to one message only. The body is the caption.
     pub fn attach(mut self, attachment: Attachment) -> Self {
-        self.attachments.push(attachment);
+        self.attachments.push(Attached::Uploaded(attachment));
+        self
+    }
+
+    /// Attaches a file on this device, which the outbox copies and uploads. Only [`Client::enqueue`] takes such a message.
+    pub fn attach_file(mut self, file: LocalFile) -> Self {
+        self.attachments.push(Attached::Local(file));
         self
     }
 
@@ -162,7 +178,12 @@ impl OutgoingMessage {
         self.with(|draft| draft.mentioning(mentions))
     }
 
-    fn into_unsent(self, group: &GroupId, channel: &ChannelId) -> UnsentMessage {
+    /// Returns the message, and the source of each of its local files.
+    pub(crate) fn into_unsent(
+        self,
+        group: &GroupId,
+        channel: &ChannelId,
+    ) -> Result<(UnsentMessage, Vec<PathBuf>), SendError> {
         // Exhaustive, so that a new option cannot be left out of the frame.
         let Self {
             id,
@@ -179,11 +200,15 @@ impl OutgoingMessage {
         let key = (group.clone(), channel.clone());
         let mut request = draft.into_request(key, id.unwrap_or_else(new_id));
         (request.push_text, request.silent, request.thread) = (push_text, silent, thread);
-        request.attachments = attachments;
-        UnsentMessage {
-            request,
-            first_attempt_ms: None,
+        let (mut message, mut sources) = (UnsentMessage::new(request, None), Vec::new());
+        message.written_ms = throng_transport::clock::now_ms();
+        for attached in attachments {
+            message.request.attachments.push(match attached {
+                Attached::Uploaded(attachment) => attachment,
+                Attached::Local(file) => file.plan(&mut message.files, &mut sources)?,
+            });
         }
+        Ok((message, sources))
     }
 }
 
@@ -213,7 +238,12 @@ impl Client {
         message: OutgoingMessage,
     ) -> Result<Ack, SendError> {
         let (reply, answer) = oneshot::channel();
-        let message = message.into_unsent(group, channel);
+        let (message, sources) = message.into_unsent(group, channel)?;
+        if !sources.is_empty() {
+            let text = "attachments: pass a message with local files to `enqueue`";
+            return Err(SendError::refused(Code::InvalidField, text));
+        }
+        let message = Box::new(message);
         self.command(Command::Send { message, reply }, answer).await
     }
 

@@ -10,13 +10,15 @@ use tokio::sync::{mpsc, watch};
 use crate::address::{Address, Transport};
 use crate::calls::CallQueue;
 use crate::client::Client;
-use crate::config::ClientConfig;
+use crate::config::{ClientConfig, StartOptions};
 use crate::driver::{Driver, Shared};
 use crate::error::{CloseReason, ConnectError};
 use crate::rate_limit::RateLimit;
 
 /// The capacity of the control channel. Controls are rare, and the driver handles each immediately.
 const CONTROLS_MAX: usize = 16;
+/// The consecutive token or certificate failures at which [`Client::opened`] gives up. One may be an accident.
+const OPENED_FAILURES_MAX: u32 = 3;
 
 /// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +68,8 @@ pub(crate) struct Watched {
     pub(crate) trouble: watch::Sender<Option<Trouble>>,
     pub(crate) rate_limits: watch::Sender<Vec<RateLimit>>,
     pub(crate) user: watch::Sender<Option<(UserId, UserNumber)>>,
+    /// The last token or certificate failure before the first session, and how many there were in a row.
+    pub(crate) login_failure: watch::Sender<Option<(CloseReason, u32)>>,
 }
 
 /// The handles' receivers for [`Watched`].
@@ -75,6 +79,7 @@ pub(crate) struct Session {
     trouble: watch::Receiver<Option<Trouble>>,
     rate_limits: watch::Receiver<Vec<RateLimit>>,
     user: watch::Receiver<Option<(UserId, UserNumber)>>,
+    login_failure: watch::Receiver<Option<(CloseReason, u32)>>,
 }
 
 fn watched() -> (Watched, Session) {
@@ -82,17 +87,20 @@ fn watched() -> (Watched, Session) {
     let (trouble_in, trouble) = watch::channel(None);
     let (rate_limits_in, rate_limits) = watch::channel(Vec::new());
     let (user_in, user) = watch::channel(None);
+    let (login_failure_in, login_failure) = watch::channel(None);
     let watched = Watched {
         state: state_in,
         trouble: trouble_in,
         rate_limits: rate_limits_in,
         user: user_in,
+        login_failure: login_failure_in,
     };
     let session = Session {
         state,
         trouble,
         rate_limits,
         user,
+        login_failure,
     };
     (watched, session)
 }
@@ -117,14 +125,23 @@ impl Watched {
 }
 
 impl Client {
-    /// Connects, and waits until the session is open, is refused, or `connect_timeout` has passed.
+    /// Connects, and waits until the session is open, is refused, or `connect_timeout` has passed. It fails at once if the
+    /// token source fails or no edge is trusted; an app that must survive that uses [`Self::start`].
     pub async fn connect(config: ClientConfig) -> Result<Self, ConnectError> {
+        Self::connect_with(config, StartOptions::default()).await
+    }
+
+    /// Like [`Self::connect`], with options.
+    pub async fn connect_with(config: ClientConfig, options: StartOptions) -> Result<Self, ConnectError> {
         let timeout = config.connect_timeout;
         let edges = config.edges.join(", ");
-        let client = Self::start(config)?;
-        match tokio::time::timeout(timeout, client.opened()).await {
+        let client = Self::start_with(config, options.in_background(false))?;
+        match tokio::time::timeout(timeout, client.opened_within(1)).await {
             Ok(Ok(())) => Ok(client),
-            Ok(Err(reason)) => Err(ConnectError::Closed(reason)),
+            Ok(Err(reason)) => {
+                client.close().await;
+                Err(ConnectError::Closed(reason))
+            }
             Err(_) => Err(ConnectError::Unreachable {
                 edges,
                 // 0 would mean that no attempt was made.
@@ -141,6 +158,11 @@ impl Client {
     /// as long as it lives. For applications that start offline or display the connection state ([`Self::state`],
     /// [`Self::trouble`]).
     pub fn start(config: ClientConfig) -> Result<Self, ConnectError> {
+        Self::start_with(config, StartOptions::default())
+    }
+
+    /// Like [`Self::start`], with options.
+    pub fn start_with(config: ClientConfig, options: StartOptions) -> Result<Self, ConnectError> {
         if config.edges.is_empty() {
             return Err(ConnectError::NoEdge);
         }
@@ -170,6 +192,7 @@ impl Client {
         let store = config.store.clone();
         let driver = Driver::new(
             config,
+            options,
             endpoint,
             commands.clone(),
             control_queue,
@@ -191,13 +214,31 @@ impl Client {
         Ok(client)
     }
 
-    /// Waits until the session is open. Fails if the client is closed.
+    /// Waits until the session is open. Fails if the client is closed. Before the first session it also fails once three
+    /// attempts in a row have got no valid token or no trusted certificate. The client then keeps retrying, so the call can
+    /// be repeated.
     pub async fn opened(&self) -> Result<(), CloseReason> {
-        let settled = |state: &State| !matches!(state, State::Connecting { .. });
-        match self.state().wait_for(settled).await.as_deref() {
-            Ok(State::Closed(reason)) => Err(reason.clone()),
-            Ok(_) => Ok(()),
-            Err(_) => Err(CloseReason::Local),
+        self.opened_within(OPENED_FAILURES_MAX).await
+    }
+
+    async fn opened_within(&self, failures_max: u32) -> Result<(), CloseReason> {
+        let (mut state, mut failure) = (self.state(), self.session.login_failure.clone());
+        // The cause of an earlier failure may be gone.
+        failure.mark_unchanged();
+        loop {
+            match &*state.borrow_and_update() {
+                State::Connecting { .. } => {}
+                State::Open { .. } => return Ok(()),
+                State::Closed(reason) => return Err(reason.clone()),
+            }
+            tokio::select! {
+                biased;
+                changed = state.changed() => changed.map_err(|_| CloseReason::Local)?,
+                Ok(()) = failure.changed() => match &*failure.borrow() {
+                    Some((reason, failures)) if *failures >= failures_max => return Err(reason.clone()),
+                    _ => {}
+                },
+            }
         }
     }
 

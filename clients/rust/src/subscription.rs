@@ -79,7 +79,8 @@ impl SubscribeOptions {
     }
 }
 
-/// A delivered log entry: a message, or a change to one.
+/// A delivered log entry: a message, or a change to one. It has no attachments, thread or reactions:
+/// [`Subscription::recv_annotated`] returns those too.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
     /// The group of the channel.
@@ -188,11 +189,11 @@ pub enum Event {
     },
 }
 
-/// An [`Event`] or a skipped range, from [`Subscription::recv_update`].
+/// An entry, a gap or a skipped range, from [`Subscription::recv_annotated`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Update {
-    /// An entry or a gap.
+    /// A gap. From [`Subscription::recv_update`], also an entry.
     Event(Event),
     /// The edge has skipped a range. Requires [`SubscribeOptions::allow_skip()`].
     Skipped(Skip),
@@ -285,6 +286,8 @@ impl Progress {
 /// A channel's entries: in order, exactly once and, unless it allows skipping, without gaps, across reconnects.
 /// Dropping it unsubscribes. The stream ends when the client closes or the cluster ends the subscription
 /// ([`Self::ended`]).
+///
+/// Receive with [`Self::recv_annotated`]. The other `recv` methods and the [`Stream`] omit attachments, threads and reactions.
 #[derive(Debug)]
 pub struct Subscription {
     pub(crate) id: u64,
@@ -364,26 +367,43 @@ impl Subscription {
         self.audience.clone()
     }
 
+    /// Receives the next entry with its attachments, thread and reactions, as an [`Update::Entry`], or a gap as another variant;
+    /// `None` once the stream has ended. This is the recommended way to receive. Cancel-safe.
+    ///
+    /// ```
+    /// # use throng_client::{Subscription, Update};
+    /// # async fn print(mut updates: Subscription) {
+    /// while let Some(update) = updates.recv_annotated().await {
+    ///     let Update::Entry { entry: received, .. } = update else { continue };
+    ///     println!("{:?} with {} files", received.entry.body, received.annotations.attachments.len());
+    /// }
+    /// # }
+    /// ```
+    pub async fn recv_annotated(&mut self) -> Option<Update> {
+        std::future::poll_fn(|context| self.poll_update(context, true)).await
+    }
+
     /// Receives the next entry, skipping gap events; `None` once the stream has ended. Cancel-safe.
+    ///
+    /// Prefer [`Self::recv_annotated`]: this omits attachments, threads and reactions.
     pub async fn recv(&mut self) -> Option<Delivery> {
         std::future::poll_fn(|context| self.poll_delivery(context)).await
     }
 
     /// Receives the next entry or gap; `None` once the stream has ended. A gap is reported immediately, without waiting
     /// for the next entry. Cancel-safe.
+    ///
+    /// Prefer [`Self::recv_annotated`]: this omits attachments, threads and reactions.
     pub async fn recv_event(&mut self) -> Option<Event> {
         std::future::poll_fn(|context| self.poll_event(context)).await
     }
 
     /// Like [`Self::recv_event`], but reports a skipped range with its details instead of as an [`Event::Reset`].
     /// Cancel-safe.
+    ///
+    /// Prefer [`Self::recv_annotated`]: this omits attachments, threads and reactions.
     pub async fn recv_update(&mut self) -> Option<Update> {
         std::future::poll_fn(|context| self.poll_update(context, false)).await
-    }
-
-    /// Like [`Self::recv_update`], but reports each entry with its annotations, as an [`Update::Entry`]. Cancel-safe.
-    pub async fn recv_annotated(&mut self) -> Option<Update> {
-        std::future::poll_fn(|context| self.poll_update(context, true)).await
     }
 
     fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Option<Delivery>> {

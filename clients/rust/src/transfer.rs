@@ -4,25 +4,26 @@ use std::error::Error as _;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::{BoxFuture, FutureExt};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use reqwest::header::CONTENT_LENGTH;
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, FileId, GroupId, Position};
+use throng_protocol::message::{PrepareUpload, UNSENT};
 use throng_protocol::model::Attachment;
 use throng_transport::tls::system_https_config;
 use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::client::Client;
 use crate::error::RequestError;
-use crate::files::UploadUrl;
+use crate::outbox::upload::{STALL_TIMEOUT, TransferError, Upload, Uploader, new_file_id, stalled, upload};
 
 /// The size of one read from a file.
 const CHUNK_BYTES: usize = 128 * 1024;
@@ -30,26 +31,18 @@ const CHUNK_BYTES: usize = 128 * 1024;
 /// The chunks that wait for the connection.
 const CHUNKS_QUEUED_MAX: usize = 2;
 
-/// A transfer fails after this time without progress.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The maximum number of `PUT` requests of an upload, and the pause after a failed one.
+/// The maximum number of `PUT` requests of [`Client::upload`].
 const PUTS_MAX: u32 = 3;
-const PUT_PAUSE: Duration = Duration::from_secs(1);
 
-/// An upload or a download has failed.
-#[derive(Debug, thiserror::Error)]
+/// The default [`Uploader`]. It trusts the system's certificates, and uses the environment's proxy.
+#[derive(Debug, Default)]
 #[non_exhaustive]
-pub enum TransferError {
-    /// The cluster has issued no URL.
-    #[error(transparent)]
-    Request(#[from] RequestError),
-    /// The local file cannot be read or written.
-    #[error(transparent)]
-    File(#[from] io::Error),
-    /// The object store is unreachable, or has refused the request. The text contains no URL.
-    #[error("{0}")]
-    Store(String),
+pub struct HttpUploader;
+
+impl Uploader for HttpUploader {
+    fn put(&self, upload: Upload) -> BoxFuture<'_, Result<u16, TransferError>> {
+        put(upload).boxed()
+    }
 }
 
 impl Client {
@@ -67,25 +60,28 @@ impl Client {
         if !metadata.is_file() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file").into());
         }
-        // The children of a fork inherit the state of the random generator.
-        let id = FileId::new((rand::random::<u64>() ^ u64::from(std::process::id())).max(1));
-        let (size, mut puts, mut failure) = (metadata.len(), 0, None);
-        while let Some(target) = self.prepare_upload(group, channel, id, size, media_type).await? {
-            if puts == PUTS_MAX {
-                return Err(TransferError::Store(
-                    failure.unwrap_or_else(|| "the store has not kept the file".to_owned()),
-                ));
+        let (id, size) = (new_file_id(), metadata.len());
+        let file = PrepareUpload {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            id,
+            size,
+            media_type: media_type.to_owned(),
+        };
+        let mut progress = |sent| {
+            if sent > 0 {
+                progress(sent, size);
             }
-            if failure.is_some() {
-                sleep(PUT_PAUSE).await;
-            }
-            puts += 1;
-            failure = match put(&target, File::open(path).await?, size, &mut progress).await {
-                Ok(()) => None,
-                Err(TransferError::Store(text)) => Some(text),
-                Err(other) => return Err(other),
-            };
-        }
+        };
+        upload(
+            &self.commands,
+            &HttpUploader,
+            (&file, path),
+            PUTS_MAX,
+            &mut progress,
+        )
+        .await?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         Ok(Attachment::new(id, name, media_type, size))
     }
@@ -109,19 +105,15 @@ impl Client {
 
 type Progress<'a> = &'a mut (dyn FnMut(u64, u64) + Send);
 
-async fn put(
-    target: &UploadUrl,
-    mut file: File,
-    size: u64,
-    progress: Progress<'_>,
-) -> Result<(), TransferError> {
+async fn put(upload: Upload) -> Result<u16, TransferError> {
+    let (mut file, size) = (File::open(&upload.path).await?, upload.size);
     let (chunks, mut queued) = mpsc::channel::<io::Result<_>>(CHUNKS_QUEUED_MAX);
     let body = StreamBody::new(futures_util::stream::poll_fn(move |cx| queued.poll_recv(cx)));
-    let mut request = request(Method::PUT, &target.url)?.header(CONTENT_LENGTH, size);
-    for (name, value) in &target.headers {
+    let mut request = request(Method::PUT, &upload.url)?.header(CONTENT_LENGTH, size);
+    for (name, value) in &upload.headers {
         request = request.header(name, value);
     }
-    // Ends only with an error: after the last chunk, it is the deadline for the response.
+    // Ends only with an error. The caller drops a request that stalls.
     let feed = async move {
         let mut sent = 0;
         while sent < size {
@@ -130,25 +122,18 @@ async fn put(
             if read == 0 {
                 return Err(io::Error::other("the file has shrunk during its upload").into());
             }
-            let queue = timeout(STALL_TIMEOUT, chunks.send(Ok(Frame::data(chunk.freeze()))));
-            if queue.await.map_err(|_| stalled())?.is_err() {
+            if chunks.send(Ok(Frame::data(chunk.freeze()))).await.is_err() {
                 break;
             }
             sent += read as u64;
-            progress(sent, size);
+            upload.progress.report(sent);
         }
         drop(chunks);
-        sleep(STALL_TIMEOUT).await;
-        Err(stalled())
+        std::future::pending().await
     };
-    let status = tokio::select! {
-        response = request.body(Body::wrap(body)).send() => response.map_err(failed)?.status(),
-        failure = feed => return failure,
-    };
-    // 412: an earlier attempt has arrived.
-    match status.is_success() || status == StatusCode::PRECONDITION_FAILED {
-        true => Ok(()),
-        false => Err(refused(status)),
+    tokio::select! {
+        response = request.body(Body::wrap(body)).send() => Ok(response.map_err(failed)?.status().as_u16()),
+        failure = feed => failure,
     }
 }
 
@@ -202,13 +187,6 @@ fn request(method: Method, url: &str) -> Result<RequestBuilder, TransferError> {
         builder = builder.no_proxy();
     }
     Ok(builder.build().map_err(failed)?.request(method, url))
-}
-
-fn stalled() -> TransferError {
-    TransferError::Store(format!(
-        "the store has not responded for {} s",
-        STALL_TIMEOUT.as_secs()
-    ))
 }
 
 fn refused(status: StatusCode) -> TransferError {

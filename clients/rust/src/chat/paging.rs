@@ -1,15 +1,20 @@
 //! Loads the pages of a chat. A page may have only changes or hidden replies, and no message to show.
 
 use throng_protocol::ids::Seq;
+use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_protocol::message::Direction;
 use throng_protocol::timeline::{Row, Timeline};
 
 use super::screen::Screen;
 use crate::error::RequestError;
 use crate::offline_cache::log_write_error;
+use crate::store::StoreError;
 
 /// The most pages of one search for a message, in the store and again on the edge. After that, the view shows a gap.
 const SEARCH_PAGES_MAX: usize = 32;
+
+/// The most stored pages that are read for their changes to an evicted page: more than a `SqliteStore` keeps.
+const REPLAY_PAGES_MAX: usize = 40;
 
 /// The anchor of the next page, if the first row before or after `from` is a gap. Before 0 is the newest row.
 fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<Seq> {
@@ -31,6 +36,17 @@ fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<S
     }
 }
 
+/// Whether an entry must be fetched. A window evicts the replies that it hides as soon as they are loaded, and leaves no gap.
+fn is_missing(timeline: &Timeline, seq: Seq) -> bool {
+    if timeline.is_windowed() && (Seq(1)..=timeline.head()).contains(&seq) {
+        return timeline
+            .not_loaded()
+            .iter()
+            .any(|gap| gap.after < seq && seq < gap.before);
+    }
+    !timeline.gaps(seq, seq).is_empty()
+}
+
 impl Screen {
     /// Loads one page, from the local store if possible.
     pub(super) async fn scroll(
@@ -39,14 +55,22 @@ impl Screen {
         direction: Direction,
         hides_replies: bool,
     ) -> Result<(), RequestError> {
-        if direction == Direction::Before {
-            self.load_stored(anchor);
-            let next = Seq(anchor.0.saturating_sub(1));
-            if self.timeline.lock().gaps(next, next).is_empty() {
+        if self.reads_store(direction) {
+            self.load_stored(anchor, direction);
+            let next = match direction {
+                Direction::Before => Seq(anchor.0.saturating_sub(1)),
+                Direction::After => anchor.next(),
+            };
+            if !self.read(hides_replies, |timeline| is_missing(timeline, next)) {
                 return Ok(());
             }
         }
         self.fetch(anchor, direction, hides_replies).await
+    }
+
+    /// Without a window, the store has no newer entries than the timeline.
+    fn reads_store(&self, direction: Direction) -> bool {
+        direction == Direction::Before || self.has_window()
     }
 
     async fn fetch(
@@ -69,8 +93,8 @@ impl Screen {
         direction: Direction,
         hides_replies: bool,
     ) -> Result<(), RequestError> {
-        if direction == Direction::Before {
-            self.search_store(from, hides_replies);
+        if self.reads_store(direction) {
+            self.search_store(from, direction, hides_replies);
         }
         // The store may have any number of publications, and only the edge can skip them.
         for anchor in self.anchors(from, direction, hides_replies) {
@@ -79,10 +103,10 @@ impl Screen {
         Ok(())
     }
 
-    /// Searches the local store for the last message before `from`, so that a chat shows it while offline.
-    pub(super) fn search_store(&self, from: Seq, hides_replies: bool) {
-        for anchor in self.anchors(from, Direction::Before, hides_replies) {
-            self.load_stored(anchor);
+    /// Searches the local store for the next message before or after `from`, so that a chat shows it while offline.
+    pub(super) fn search_store(&self, from: Seq, direction: Direction, hides_replies: bool) {
+        for anchor in self.anchors(from, direction, hides_replies) {
+            self.load_stored(anchor, direction);
         }
     }
 
@@ -101,13 +125,44 @@ impl Screen {
         anchors.take(SEARCH_PAGES_MAX)
     }
 
-    fn load_stored(&self, before: Seq) {
-        let (client, group, channel) = (&self.client, &self.group, &self.channel);
-        let known = client.stored(group, channel, &mut self.timeline.lock(), before);
-        log_write_error(known);
+    fn load_stored(&self, anchor: Seq, direction: Direction) {
+        let before = match direction {
+            Direction::Before => anchor,
+            Direction::After => Seq(anchor.0.saturating_add(u64::from(PAGE_ENTRIES_MAX))).next(),
+        };
+        let mut timeline = self.timeline.lock();
+        if timeline.is_windowed() {
+            drop(timeline);
+            log_write_error(self.restore(before));
+        } else {
+            log_write_error(
+                self.client
+                    .stored(&self.group, &self.channel, &mut timeline, before),
+            );
+            drop(timeline);
+        }
         self.redraw();
         // Stored messages may lack annotations.
         self.may_be_missing.notify_one();
         self.may_be_stale.notify_one();
+    }
+
+    /// Loads a stored page into a timeline that may have evicted the later changes to its messages. They are read from the store too.
+    fn restore(&self, before: Seq) -> Result<(), StoreError> {
+        let fill = |timeline: &mut Timeline, before| {
+            self.client.stored(&self.group, &self.channel, timeline, before)
+        };
+        let (mut page, mut replayed, mut anchor) = (Timeline::default(), Timeline::default(), Seq(0));
+        fill(&mut page, before)?;
+        for _ in 0..REPLAY_PAGES_MAX {
+            fill(&mut replayed, anchor)?;
+            match replayed.first() {
+                Some(first) if first != anchor && before != Seq(0) && first > before => anchor = first,
+                _ => break,
+            }
+        }
+        fill(&mut replayed, before)?;
+        self.timeline.lock().restore(&page, &replayed);
+        Ok(())
     }
 }

@@ -5,6 +5,7 @@
 //! and the fourth reads the user's own reactions.
 
 mod indexes;
+mod pending;
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -25,11 +26,15 @@ use throng_protocol::timeline::{Shown, Timeline};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::window::Window;
+use crate::PendingMessage;
 use crate::client::Client;
 use crate::driver::Key;
 use crate::error::RequestError;
 use crate::presence;
 use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
+
+pub(super) use self::pending::is_stored_as;
 
 /// The maximum number of queued updates that are applied in one batch after the first, so that they share a single redraw.
 const BATCH_MAX: usize = 300;
@@ -64,6 +69,10 @@ pub(super) struct Screen {
     /// Locked after `timeline`.
     missing: Mutex<Missing>,
     pub(super) may_be_missing: Notify,
+    /// Locked after `missing`.
+    handover: Mutex<pending::Handover>,
+    /// One for each `Chat`, which closes it when it is dropped. Locked after `timeline`.
+    pub(super) windows: Mutex<Vec<watch::Receiver<Window>>>,
     options: Mutex<SubscribeOptions>,
     options_changed: Notify,
     /// Set for a view of an index, which gets its updates from the channel's screen.
@@ -119,6 +128,8 @@ impl Screen {
             may_be_stale: Notify::new(),
             missing: Mutex::default(),
             may_be_missing: Notify::new(),
+            handover: Mutex::default(),
+            windows: Mutex::default(),
             options: Mutex::new(options),
             options_changed: Notify::new(),
             index: None,
@@ -139,12 +150,14 @@ impl Screen {
         }
     }
 
-    pub(super) fn note_sent(&self, position: Position) {
+    pub(super) fn note_sent(&self, position: Position, message: &PendingMessage) {
         let mut missing = self.missing.lock();
         if missing.sent.len() == SENT_MAX {
             missing.sent.remove(0);
         }
         missing.sent.push(position);
+        drop(missing);
+        self.each(&|screen| screen.handover.lock().note_acked(position, message));
         self.may_be_missing.notify_one();
     }
 
@@ -168,8 +181,12 @@ impl Screen {
         self.may_be_missing.notify_one();
     }
 
-    /// Increments the version, which wakes the `Chat`s.
+    /// Applies the windows, and increments the version, which wakes the `Chat`s.
     pub(super) fn redraw(&self) {
+        let mut timeline = self.timeline.lock();
+        self.forget_arrived(&timeline);
+        self.trim(&mut timeline);
+        drop(timeline);
         self.versions.send_modify(|(version, _)| *version += 1);
     }
 
@@ -181,7 +198,7 @@ impl Screen {
     pub(super) async fn follow(self: Arc<Self>) {
         let error = loop {
             let hides_replies = self.options.lock().hide_replies;
-            self.search_store(Seq(0), hides_replies);
+            self.search_store(Seq(0), Direction::Before, hides_replies);
             tokio::select! {
                 biased;
                 () = self.options_changed.notified() => {}

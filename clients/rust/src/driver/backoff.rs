@@ -19,8 +19,8 @@ const OUTAGE_PER_CEILING: u32 = 8;
 const CEILING_MAX: Duration = Duration::from_secs(30);
 /// How long an event is a reason to hurry.
 const HURRY_FOR: Duration = Duration::from_secs(5);
-/// The initial interval for redialling silent edges, which costs about 4 KB/s. A client on another continent is then served within a
-/// second and two round trips after an outage ends.
+/// The initial interval for redialling silent edges, which costs about 8 KB/s. A client on another continent is then served within a
+/// second and two round trips after an outage ends. If all edges are silent, `silence` soon takes over.
 const REDIAL_MIN: Duration = Duration::from_millis(300);
 /// The maximum redial interval: the longest that a user should wait once the network is back.
 const REDIAL_MAX: Duration = Duration::from_secs(5);

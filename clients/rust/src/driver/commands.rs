@@ -1,24 +1,20 @@
 //! Executes the handle's commands and routes their responses.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use throng_planted::planted;
-use throng_protocol::ids::{ClientMessageId, MessageId, Position};
+use throng_protocol::code::Code;
+use throng_protocol::ids::Position;
 use throng_protocol::message::{self, Asked, Ban, Mute};
 use throng_protocol::notify::NotifySetting;
 use throng_protocol::session::client::{
     Answer, CommandError, OpId, RequestError as MachineError, SubscribeFrom, SubscribedAt,
 };
-use tokio::sync::oneshot;
 
 use super::{Answered, Command, Driver, Expiring, Key, Reply, Shared};
-use crate::client::{Ack, PendingSend};
 use crate::error::{ConnectError, RequestError};
-use crate::store::{LocalStore, StoreError, StoredSend};
+use crate::store::{LocalStore, StoreError};
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
-use crate::unsent::UnsentMessage;
-use throng_protocol::code::{Class, Code};
 
 impl Driver {
     /// Loads the previous run's subscription positions and resubmits its unacknowledged messages.
@@ -27,29 +23,7 @@ impl Driver {
         for place in stored.positions {
             self.saved.insert((place.group, place.channel), place.position);
         }
-        let mut pending = Vec::new();
-        for message in self.config.store.load_unsent()? {
-            let (reply, answer) = oneshot::channel();
-            let (send, thread) = (StoredSend::from(message.clone()), message.request.thread);
-            let (request, attachments) = (message.request.clone(), message.attachments().to_vec());
-            let taken = self.machine.send_request(0, request, message.first_attempt_ms);
-            // An invalid message can never be sent. Remove it from the store, so that its failure is reported only once.
-            if message.request.check().is_err() {
-                self.forget_send(&message);
-            }
-            self.await_answer(taken, Reply::Send { message, reply });
-            pending.push(PendingSend {
-                group: send.group,
-                channel: send.channel,
-                client_message_id: send.client_message_id,
-                draft: send.draft,
-                thread,
-                attachments,
-                answer,
-            });
-        }
-        *self.shared.restored.lock() = pending;
-        Ok(())
+        Ok(self.restore_outbox()?)
     }
 
     /// Handles queued calls while the state machine has room.
@@ -69,7 +43,12 @@ impl Driver {
 
     pub(super) fn handle_command(&mut self, command: Command) {
         match command {
-            Command::Send { message, reply } => self.handle_send(message, reply),
+            Command::Send { message, reply } => self.handle_send(*message, reply),
+            Command::Enqueue {
+                message,
+                sources,
+                reply,
+            } => self.handle_enqueue(*message, sources, reply),
             Command::Ask { asked, reply } => self.handle_ask(asked, reply),
             Command::Internal { asked, reply } => {
                 let taken = self.machine.ask(self.now_ms(), asked);
@@ -93,25 +72,6 @@ impl Driver {
             // Only a wake-up: the next turn reads the shared state.
             Command::Report => {}
         }
-    }
-
-    fn handle_send(&mut self, message: UnsentMessage, reply: Answered<Ack>) {
-        if let Err(error) = message.request.check() {
-            // An invalid message never reaches the local store.
-            let _ = reply.send(Err(error.into()));
-            return;
-        }
-        if let Err(error) = self.config.store.save_unsent(&message) {
-            let text = format!("cannot save the message in the local store: {error}");
-            let _ = reply.send(Err(RequestError::local(Class::Retryable, text)));
-            return;
-        }
-        let now_ms = self.now_ms();
-        let taken = self.machine.send_request(now_ms, message.request.clone(), None);
-        if taken.is_err() {
-            self.forget_send(&message);
-        }
-        self.await_answer(taken, Reply::Send { message, reply });
     }
 
     fn handle_ask(&mut self, asked: Asked, reply: Answered<Answer>) {
@@ -234,13 +194,7 @@ impl Driver {
     fn fail(&mut self, reply: Reply, error: RequestError) {
         // Sending fails if the caller has dropped its future.
         match reply {
-            Reply::Send { reply, .. } => {
-                if let Err(Err(error)) = reply.send(Err(error))
-                    && error.code == Some(Code::RateLimited)
-                {
-                    tracing::warn!(%error, "a message that no caller awaits was not sent");
-                }
-            }
+            Reply::Send { number, reply } => self.send_ended(number, Err(error), reply),
             Reply::Ask(reply) | Reply::Internal(reply) | Reply::Receipts { reply, .. } => {
                 drop(reply.send(Err(error)))
             }
@@ -257,12 +211,6 @@ impl Driver {
         let Some(reply) = self.replies.remove(&op) else {
             return;
         };
-        if let Reply::Send { message, .. } = &reply {
-            // A send that fails only because the client is closing stays in the store, for the next run to retry.
-            if !matches!(outcome, Err(MachineError::Closed(_))) {
-                self.forget_send(message);
-            }
-        }
         if let Reply::Receipts { key, watch, .. } = &reply {
             self.shared.receipts_read(key, *watch, &outcome);
         } else if matches!(outcome, Ok(Answer::Other(message::Message::ReceiptSharing(_)))) {
@@ -278,16 +226,12 @@ impl Driver {
         }
         match (reply, outcome) {
             (Reply::Report { key, read }, outcome) => self.reported(&key, read, outcome),
-            (reply, Err(error)) => self.fail(reply, error.into()),
-            (Reply::Send { message, reply }, Ok(Answer::Sent(ack))) => {
-                let key = (message.group().clone(), message.channel().clone());
-                let chat = self.shared.chats.lock().get(&key).and_then(Weak::upgrade);
-                if let Some(chat) = chat {
-                    let (epoch, seq) = (ack.epoch, ack.seq);
-                    chat.note_sent(Position { epoch, seq });
-                }
-                let _ = reply.send(Ok(acked(&ack, message.id())));
+            // A send that fails only because the client is closing stays in the outbox, for the next run to retry.
+            (Reply::Send { reply, .. }, Err(closed @ MachineError::Closed(_))) => {
+                drop(reply.send(Err(closed.into())))
             }
+            (reply, Err(error)) => self.fail(reply, error.into()),
+            (Reply::Send { number, reply }, Ok(Answer::Sent(ack))) => self.send_ended(number, Ok(ack), reply),
             (Reply::Ask(reply) | Reply::Internal(reply) | Reply::Receipts { reply, .. }, Ok(answer)) => {
                 let _ = reply.send(Ok(answer));
             }
@@ -316,22 +260,6 @@ impl Driver {
         if let Err(Ok(unclaimed)) = reply.send(Ok(subscription)) {
             // The caller is gone; dropping the subscription unsubscribes.
             drop(unclaimed);
-        }
-    }
-
-    pub(super) fn save_attempt(&mut self, op: OpId, first_attempt_ms: u64) {
-        if let Some(Reply::Send { message, .. }) = self.replies.get_mut(&op) {
-            message.first_attempt_ms = Some(first_attempt_ms);
-            if let Err(error) = self.config.store.save_unsent(message) {
-                tracing::warn!(%error, "cannot save the time of a message's first attempt");
-            }
-        }
-    }
-
-    fn forget_send(&self, message: &UnsentMessage) {
-        let (group, channel, id) = (message.group(), message.channel(), message.id());
-        if let Err(error) = self.config.store.remove_send(group, channel, id) {
-            tracing::warn!(%error, "cannot remove a message from the local store; the next run will retry it");
         }
     }
 
@@ -375,21 +303,5 @@ impl Driver {
             Ok(()) => drop(self.saved.insert(key, place.position)),
             Err(error) => tracing::warn!(%error, "cannot save a subscription position"),
         }
-    }
-}
-
-fn acked(ack: &message::Ack, client_message_id: ClientMessageId) -> Ack {
-    Ack {
-        id: MessageId {
-            channel: ack.channel,
-            epoch: ack.epoch,
-            seq: ack.seq,
-        },
-        channel: ack.channel,
-        epoch: ack.epoch,
-        seq: ack.seq,
-        ts: ack.ts,
-        repeat: ack.repeat,
-        client_message_id,
     }
 }

@@ -9,7 +9,7 @@ use throng_transport::Link;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::race::Winner;
+use super::race::{RaceResult, Winner};
 use super::token::Token;
 use super::{Control, Driver, Leave, Reply};
 use crate::error::CloseReason;
@@ -19,8 +19,8 @@ impl Driver {
     /// Takes the standby link if one is up; otherwise waits for the backoff and races the edges.
     pub(super) async fn connect(&mut self) -> Result<Arc<dyn Link>, Leave> {
         self.mobility.attempt_started = None;
-        if let Some(completion) = self.mobility.background_reply.take() {
-            match self.suspend(completion).await? {}
+        if !self.lifecycle.wants_link() {
+            match self.suspend().await? {}
         }
         if let Some(won) = self.failover.take_standby() {
             return Ok(self.go_to(won));
@@ -39,6 +39,13 @@ impl Driver {
             self.offline(tokio::time::sleep_until(self.backoff.not_before))
                 .await?;
         }
+        let probe_at = self
+            .silence
+            .probe_at(&mut self.random)
+            .filter(|_| begun.is_none());
+        if let Some(at) = probe_at {
+            self.offline(tokio::time::sleep_until(at)).await?;
+        }
         let skips_backoff = std::mem::take(&mut self.mobility.skips_backoff);
         self.attempts = self.attempts.saturating_add(1);
         if attempts == 0 {
@@ -46,18 +53,26 @@ impl Driver {
         }
         let redials = self.backoff.begin_race(&mut self.random);
         let finish = begun.unwrap_or_else(|| {
+            if probe_at.is_some() {
+                return self.probe();
+            }
             let candidates = self.edges.any(attempts, &mut self.random);
             let candidates = self.with_web_sockets(candidates, true);
             // The first race has no redials, because the edge may merely be slow.
             let again = (skips_backoff || attempts > 0).then_some(redials);
             self.race(candidates, attempts, again)
         });
-        self.mobility.attempt_started = Some(Instant::now());
+        // A network change always replaces a probe by a race.
+        self.mobility.attempt_started = probe_at.is_none().then(Instant::now);
         let finish = self.offline(finish).await;
         if !matches!(&finish, Ok(finish) if finish.won.is_some()) {
             self.mobility.attempt_started = None;
         }
-        let finish = finish?;
+        self.raced_offline(finish?)
+    }
+
+    fn raced_offline(&mut self, finish: RaceResult) -> Result<Arc<dyn Link>, Leave> {
+        self.silence.raced(&finish);
         self.edges.record_handshakes(finish.took);
         if let Some(won) = finish.won {
             return Ok(self.go_to(won));
@@ -87,10 +102,11 @@ impl Driver {
     pub(super) async fn offline<T>(&mut self, waited: impl Future<Output = T>) -> Result<T, Leave> {
         let mut waited = pin!(waited);
         loop {
-            self.turn();
+            self.settle()?;
             let is_awaited = |reply: &Reply| !reply.is_background() && !matches!(reply, Reply::Ignored);
-            self.backoff
-                .set_awaited(!self.ever_welcomed || self.replies.values().any(is_awaited));
+            let is_awaited =
+                !self.ever_welcomed || self.replies.values().any(is_awaited) || self.pending_messages() > 0;
+            self.backoff.set_awaited(is_awaited && self.login.may_hurry());
             let wake_at = self.wake_at();
             tokio::select! {
                 done = &mut waited => return Ok(done),
@@ -99,6 +115,8 @@ impl Driver {
                 () = tokio::time::sleep_until(wake_at) => self.handle_wake(),
                 () = self.room.freed.notified(), if self.awaits_room => {}
                 () = self.token.fetched() => {}
+                () = self.lifecycle.abandoned() => {}
+                () = self.outbox.woken() => {}
                 () = self.shared.progress.made() => self.plan_save(),
             }
         }
@@ -113,17 +131,19 @@ impl Driver {
                 Ok(())
             }
             Some(Control::Rebind(reply)) => self.rebind_offline(reply),
-            Some(Control::Foreground(reply)) => self.wake(reply),
-            Some(Control::Background(completion)) if self.mobility.is_suspended => {
-                let _ = completion.send(());
+            Some(Control::Foreground(reply)) => {
+                self.lifecycle.enter_foreground();
+                self.rebind_offline(reply)
+            }
+            Some(Control::Lifecycle(transition, reply)) => {
+                self.transition(transition, reply);
                 Ok(())
             }
-            Some(Control::Background(completion)) => Err(Leave::Suspend(completion)),
             Some(Control::Freeze(duration, reply)) => self.freeze(duration, reply).await,
         }
     }
 
-    /// Fault injection: stops IO, commands and timers for `duration`. Controls are still handled.
+    /// Fault injection: stops IO, commands and timers for `duration`. Controls are still handled, and a lifecycle transition ends it.
     pub(super) async fn freeze(
         &mut self,
         duration: Duration,
@@ -138,8 +158,15 @@ impl Driver {
                     None => break Err(Leave::Close(CloseReason::Local, None)),
                     Some(Control::Close(completion)) => break Err(Leave::Close(CloseReason::Local, Some(completion))),
                     Some(Control::DropConnection(reply)) => drop(reply.send(None)),
-                    Some(Control::Rebind(reply) | Control::Foreground(reply)) => self.rebind(reply),
-                    Some(Control::Background(completion)) => break Err(Leave::Suspend(completion)),
+                    Some(Control::Rebind(reply)) => self.rebind(reply),
+                    Some(Control::Foreground(reply)) => {
+                        self.lifecycle.enter_foreground();
+                        self.rebind(reply);
+                    }
+                    Some(Control::Lifecycle(transition, reply)) => {
+                        self.transition(transition, reply);
+                        break Ok(());
+                    }
                     Some(Control::Freeze(_, reply)) => replies.push(reply),
                 },
             }

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use throng_protocol::sort::sort_by;
 
+use super::fallback::QUIC_HEAD_START;
 use crate::address::Transport;
 
 /// The maximum number of edges picked for a race: each handshake is load for its edge. [`Edges::others`] can add the current edge to them.
@@ -180,6 +181,21 @@ impl Edges {
             });
         }
         candidates
+    }
+
+    /// The candidate of each transport whose turn it is in a round-robin, and the number of the round. The second starts a little later.
+    pub(super) fn in_rotation(&self, transports: &[Transport], number: usize) -> (Vec<Candidate>, usize) {
+        let (mut candidates, mut round, mut after) = (Vec::new(), number, Duration::ZERO);
+        for transport in transports {
+            let all = self.all(*transport);
+            let Some(turn) = number.checked_rem(all.len()) else {
+                continue;
+            };
+            let address = all[turn].to_owned();
+            candidates.push(Candidate { address, after });
+            (round, after) = (round.min(number / all.len()), QUIC_HEAD_START);
+        }
+        (candidates, round)
     }
 
     /// The candidates that may be clearly faster than the current edge: measured as nearer, or unmeasured.

@@ -89,6 +89,7 @@ impl Driver {
         again: Option<Redials>,
     ) -> BoxFuture<'static, RaceResult> {
         let limit = DIAL_MIN.saturating_mul(1 << failures.min(10)).min(DIAL_MAX);
+        let limit = limit.min(self.silence.race_limit());
         Box::pin(race(self.dialler.clone(), candidates, limit, again))
     }
 
@@ -136,6 +137,10 @@ impl Driver {
     fn begin_race(&mut self, must_move: bool) {
         self.failover.at = None;
         let silent = self.machine.is_silent();
+        if silent && self.silence.is_quiet() {
+            // The link ends within seconds unless the edge responds, and probes then take over.
+            return;
+        }
         let on_web_socket = self.is_on_web_socket();
         if silent && !on_web_socket && !self.mobility.moved {
             self.fallback.quic_fell_silent(!self.machine.edge().is_empty());
@@ -187,6 +192,9 @@ impl Driver {
 
     /// Handles the result of a race that ran beside the current link.
     pub(super) fn raced(&mut self, finish: RaceResult) -> Option<Leave> {
+        if self.machine.is_silent() {
+            self.silence.raced(&finish);
+        }
         if self.failover.must_move && !self.must_move() {
             // The current edge has recovered just in time.
             self.edges.record_handshakes(finish.took);

@@ -18,7 +18,7 @@ use super::{DIAL_MIN, Driver};
 use crate::address::Transport;
 
 /// The delay of WebSocket in a race, as in browsers. A QUIC handshake takes one round trip, and one by WebSocket three.
-const QUIC_HEAD_START: Duration = Duration::from_millis(400);
+pub(super) const QUIC_HEAD_START: Duration = Duration::from_millis(400);
 /// The delay of QUIC while WebSocket is preferred, in case the network has changed and now blocks TCP.
 const WEB_SOCKET_HEAD_START: Duration = Duration::from_secs(2);
 /// How long WebSocket is preferred, and the longest interval between probes for QUIC.

@@ -1,33 +1,22 @@
-//! Network changes, and suspending in the background.
+//! Network changes.
 //!
 //! QUIC connections migrate to a new local address by themselves, and a WebSocket reconnects. The client probes the edge immediately; while the edge is
-//! silent, it also dials all edges, including the current one. In the background the client is disconnected and sends
-//! nothing.
+//! silent, it also dials all edges, including the current one.
 
-use std::convert::Infallible;
-use std::future::pending;
 use std::time::Duration;
 
 use throng_protocol::code::Class;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::failover::Failover;
-use super::token::Token;
-use super::{Answered, Driver, Leave, Shared};
+use super::{Answered, Driver, Leave};
 use crate::error::RequestError;
-use crate::session::State;
 
 /// Network notifications do not restart a connection attempt younger than this: the OS sends several for one change.
 const RESTART_DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// The driver's state for network changes and background suspension.
+/// The driver's state for network changes.
 #[derive(Debug, Default)]
 pub(super) struct Mobility {
-    /// The reply to a pending `Client::background` call, sent once the edge has been notified.
-    pub(super) background_reply: Option<oneshot::Sender<()>>,
-    /// The client is suspended in the background.
-    pub(super) is_suspended: bool,
     /// The client has moved to a new socket, and has neither received anything nor opened a link since.
     pub(super) moved: bool,
     /// The next connection attempt skips the backoff.
@@ -45,19 +34,28 @@ impl Mobility {
 }
 
 impl Driver {
-    /// Moves to a new socket.
+    /// Moves to a new socket, unless the client has released its own.
     pub(super) fn rebind(&mut self, reply: Answered<()>) {
-        let moved = self.dialler.endpoint.rebind().map(drop);
-        self.fallback.network_changed();
+        let moved = match self.lifecycle.wants_link() || self.config.endpoint.is_some() {
+            true => self.dialler.endpoint.rebind().map(drop),
+            false => Ok(()),
+        };
+        self.network_changed();
         self.mobility.moved = true;
-        self.backoff.hurry();
         let _ = reply.send(moved.map_err(|error| RequestError::local(Class::Retryable, error.to_string())));
+    }
+
+    /// Forgets what the client has learned about the network, which may be another one now.
+    pub(super) fn network_changed(&mut self) {
+        self.fallback.network_changed();
+        self.silence.network_changed();
+        self.backoff.hurry();
     }
 
     /// Rebinds while disconnected. Handshakes in flight used the old network, so they restart unless they have just begun.
     pub(super) fn rebind_offline(&mut self, reply: Answered<()>) -> Result<(), Leave> {
         self.rebind(reply);
-        match self.mobility.is_suspended || self.mobility.is_attempt_recent() {
+        match self.lifecycle.is_suspended || self.mobility.is_attempt_recent() {
             true => Ok(()),
             false => Err(Leave::ReconnectNow),
         }
@@ -69,37 +67,11 @@ impl Driver {
         (!self.mobility.is_attempt_recent()).then_some(Leave::ReconnectNow)
     }
 
-    /// Resumes from the background.
-    pub(super) fn wake(&mut self, reply: Answered<()>) -> Result<(), Leave> {
-        self.mobility.is_suspended = false;
-        self.rebind_offline(reply)
-    }
-
     /// Resets the backoff, so that the next connection attempt waits only for the server's `retry_after`, if there is one.
     pub(super) fn reset_backoff(&mut self) {
         self.welcomed = false;
         self.mobility.skips_backoff = true;
         self.attempts = 0;
         self.backoff.reset();
-    }
-
-    /// Saves positions, and sends nothing until the app returns to the foreground or closes the client. Requests are queued meanwhile.
-    pub(super) async fn suspend(&mut self, completion: oneshot::Sender<()>) -> Result<Infallible, Leave> {
-        self.mobility.is_suspended = true;
-        self.mobility.attempt_started = None;
-        self.welcomed = false;
-        self.failover = Failover::default();
-        self.token = Token::None;
-        self.turn();
-        self.machine.set_active(self.now_ms(), false);
-        for place in self.positions_to_save(Shared::handled) {
-            self.save_position_at_once(&place);
-        }
-        self.watched.state.send_replace(State::Connecting { attempts: 0 });
-        self.linger().await;
-        let _ = completion.send(());
-        let rested = self.offline(pending()).await;
-        self.mobility.is_suspended = false;
-        rested
     }
 }

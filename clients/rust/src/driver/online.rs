@@ -74,6 +74,7 @@ enum Input {
     Raced(RaceResult),
     Wake,
     Room,
+    Outbox,
 }
 
 impl Driver {
@@ -112,7 +113,7 @@ impl Driver {
         let now_ms = self.now_ms();
         self.machine.handle_disconnected(now_ms);
         online.link.close(throng_protocol::code::CLOSE_NORMAL, "");
-        if self.is_on_web_socket() && matches!(leave, Leave::Close(..) | Leave::Suspend(_)) {
+        if self.is_on_web_socket() && matches!(leave, Leave::Close(..) | Leave::Suspend) {
             // The process may end or be frozen before the link's task has written the last frames.
             let _ = tokio::time::timeout(FLUSH_TIMEOUT, online.link.closed()).await;
         }
@@ -121,7 +122,12 @@ impl Driver {
 
     async fn drive(&mut self, online: &mut Online) -> Leave {
         loop {
-            self.turn();
+            if let Err(leave) = self.settle() {
+                if self.lifecycle.has_network {
+                    self.flush_before_close(online).await;
+                }
+                return leave;
+            }
             if let Some(leave) = self.authenticate() {
                 return leave;
             }
@@ -165,6 +171,8 @@ impl Driver {
             datagram = link.recv_datagram() => Input::Datagram(datagram),
             written = writer.write(outgoing), if !outgoing.is_empty() => Input::Written(written.is_ok()),
             () = self.token.fetched() => Input::Token,
+            () = self.lifecycle.abandoned() => Input::Wake,
+            () = self.outbox.woken() => Input::Outbox,
             () = self.shared.progress.made() => Input::Progress,
             finish = self.failover.finish() => Input::Raced(finish),
             () = tokio::time::sleep_until(wake_at) => Input::Wake,
@@ -173,6 +181,9 @@ impl Driver {
     }
 
     async fn handle_input(&mut self, online: &mut Online, input: Input) -> Option<Leave> {
+        if let Input::Frame(Ok(Some(_))) | Input::Stream(Some((_, Ok(_)))) | Input::Datagram(Ok(_)) = input {
+            self.silence.heard();
+        }
         match input {
             Input::Control(control) => return self.online_control(online, control).await,
             Input::Command(command) => {
@@ -209,7 +220,7 @@ impl Driver {
                 self.handle_wake();
             }
             Input::Progress => self.plan_save(),
-            Input::Token | Input::Room | Input::Stream(None) => {}
+            Input::Token | Input::Room | Input::Outbox | Input::Stream(None) => {}
             Input::Frame(Err(error)) | Input::Stream(Some((_, Err(error)))) => {
                 return Some(self.stream_failed(online, &error).await);
             }
@@ -278,15 +289,18 @@ impl Driver {
         });
         match token {
             Ok(token) => {
+                self.login.present(&token);
                 self.machine.authenticate(token);
                 None
             }
-            Err(error) if self.ever_welcomed => Some(Leave::Reconnect(error.to_string())),
             Err(error) => Some(Leave::Close(error.into(), None)),
         }
     }
 
     async fn online_control(&mut self, online: &mut Online, control: Option<Control>) -> Option<Leave> {
+        if let Some(Control::Foreground(_)) = control {
+            self.lifecycle.enter_foreground();
+        }
         match control {
             None => {
                 self.flush_before_close(online).await;
@@ -317,9 +331,9 @@ impl Driver {
                 self.machine.handle_moved(now_ms);
                 None
             }
-            Some(Control::Background(completion)) => {
-                self.flush_before_close(online).await;
-                Some(Leave::Suspend(completion))
+            Some(Control::Lifecycle(transition, reply)) => {
+                self.transition(transition, reply);
+                None
             }
             Some(Control::Freeze(duration, reply)) => self.freeze(duration, reply).await.err(),
         }

@@ -18,7 +18,7 @@ use crate::address::Transport;
 
 /// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, because later redials serve as the retransmissions. An
 /// edge that needs longer can still answer the original attempt.
-const REDIAL_TIMEOUT: Duration = Duration::from_millis(900);
+pub(super) const REDIAL_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The link that won a race.
 #[derive(Debug)]
@@ -37,6 +37,8 @@ pub(super) struct RaceResult {
     pub(super) entrants: usize,
     /// The number of their attempts that failed the certificate or protocol check.
     pub(super) untrusted: usize,
+    /// Whether an edge has ended one of those attempts, which shows that the network works.
+    pub(super) is_answered: bool,
     /// The last error, or the timeout message. Meaningful only without a winner.
     pub(super) failure: String,
 }
@@ -49,10 +51,11 @@ impl RaceResult {
             took: Vec::new(),
             entrants: addresses.len(),
             untrusted: 0,
+            is_answered: false,
             failure: format!(
                 "{} did not answer within {} s",
                 addresses.join(", "),
-                limit.as_secs()
+                limit.as_secs().max(1)
             ),
         }
     }
@@ -113,7 +116,7 @@ pub(super) fn race(
                     match dialled {
                         // A certificate error shows that UDP works, and is no reason to do without encryption.
                         Ok(_) if finish.untrusted > 0 && address.to_ascii_lowercase().starts_with("ws://") => {}
-                        Err(Failure::Untrusted(text) | Failure::Other(text)) if Transport::of(&address) != primary => {
+                        Err(Failure::Untrusted(text) | Failure::Refused(text) | Failure::Other(text)) if Transport::of(&address) != primary => {
                             fallback_failure = Some(text);
                         }
                         Ok((link, took)) => {
@@ -123,8 +126,9 @@ pub(super) fn race(
                         }
                         Err(Failure::Untrusted(text)) => {
                             finish.untrusted += 1;
-                            finish.failure = text;
+                            (finish.failure, finish.is_answered) = (text, true);
                         }
+                        Err(Failure::Refused(text)) => (finish.failure, finish.is_answered) = (text, true),
                         Err(Failure::Other(text)) => finish.failure = text,
                     }
                 }

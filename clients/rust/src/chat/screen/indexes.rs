@@ -41,6 +41,7 @@ impl Screen {
         );
         (view.index, view.missing.get_mut().newest) = (Some(index), Some(Seq(0)));
         let (view, mut views) = (Arc::new(view), self.indexes.lock());
+        *view.handover.lock() = self.handover.lock().clone();
         views.retain(|view| view.strong_count() > 0);
         views.push(Arc::downgrade(&view));
         if self.is_open.load(Ordering::SeqCst) {

@@ -1,0 +1,97 @@
+//! The pending rows of a channel, and their handover to stored messages.
+//!
+//! The outbox drops a message at its ack, and the timeline gains it at its delivery. Either may come first, so the rows are those
+//! of the outbox, plus the acknowledged messages that the timeline still lacks, minus the messages that it already has.
+
+use throng_protocol::ids::{ClientMessageId, Position, UserId};
+use throng_protocol::message::Entry;
+use throng_protocol::sort::sort_by;
+use throng_protocol::timeline::{Shown, Timeline};
+
+use super::Screen;
+use crate::PendingMessage;
+
+/// The most messages that are shown between their ack and their delivery: twice a full outbox.
+const ACKED_MAX: usize = 1_000;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Handover {
+    /// Acknowledged, but not yet in the timeline; at most [`ACKED_MAX`].
+    acked: Vec<(Position, PendingMessage)>,
+    /// Seen in the timeline, but still in the outbox or in `acked`.
+    delivered: Vec<ClientMessageId>,
+}
+
+impl Handover {
+    pub(super) fn note_acked(&mut self, position: Position, message: &PendingMessage) {
+        self.acked.retain(|(_, other)| other.id() != message.id());
+        if self.acked.len() == ACKED_MAX {
+            self.acked.remove(0);
+        }
+        self.acked.push((position, message.clone()));
+    }
+}
+
+/// Whether an entry is the stored form of a message. Other users may choose the same key, and before the first session the user's
+/// name is unknown.
+pub(in crate::chat) fn is_stored_as(message: &PendingMessage, entry: &Entry, user: Option<&UserId>) -> bool {
+    entry.client_message_id == message.id()
+        && user.map_or_else(|| entry.body == message.body(), |user| entry.sender == *user)
+}
+
+impl Screen {
+    pub(in crate::chat) fn user(&self) -> Option<UserId> {
+        self.client.user().map(|(user, _)| user)
+    }
+
+    /// Forgets the acknowledged messages that have arrived, or that lie in a gap which only scrolling loads.
+    pub(super) fn forget_arrived(&self, timeline: &Timeline) {
+        let missing = self.missing.lock();
+        self.handover.lock().acked.retain(|(at, _)| {
+            let is_coming = at.seq > timeline.head() || missing.newest.is_some() || missing.sent.contains(at);
+            at.epoch > timeline.epoch()
+                || at.epoch == timeline.epoch() && is_coming && timeline.get(at.seq) == Shown::NotLoaded
+        });
+    }
+
+    /// The user's messages to this channel that the timeline lacks, in send order.
+    pub(in crate::chat) fn pending(&self, timeline: &Timeline, user: Option<&UserId>) -> Vec<PendingMessage> {
+        // The outbox is read first: a message is noted as acknowledged before it leaves.
+        let is_here =
+            |message: &&PendingMessage| (message.group(), message.channel()) == (&self.group, &self.channel);
+        let unsent: Vec<PendingMessage> = self
+            .client
+            .outbox()
+            .borrow()
+            .iter()
+            .filter(is_here)
+            .cloned()
+            .collect();
+        self.forget_arrived(timeline);
+        let Handover { acked, delivered } = &mut *self.handover.lock();
+        let is_unsent = |id| unsent.iter().any(|message| message.id() == id);
+        let acked = acked.iter().map(|(_, message)| message);
+        let all: Vec<&PendingMessage> = acked
+            .filter(|message| !is_unsent(message.id()))
+            .chain(&unsent)
+            .collect();
+
+        let mut by_id = all.clone();
+        sort_by(&mut by_id, |one, other| one.id().0.cmp(&other.id().0));
+        let find = |id: ClientMessageId| by_id.binary_search_by_key(&id.0, |message| message.id().0);
+        delivered.retain(|id| find(*id).is_ok());
+        for entry in timeline.messages().take_while(|_| !all.is_empty()) {
+            let id = entry.client_message_id;
+            if let Ok(found) = find(id)
+                && is_stored_as(by_id[found], entry, user)
+                && !delivered.contains(&id)
+            {
+                delivered.push(id);
+            }
+        }
+        let shown = all
+            .into_iter()
+            .filter(|message| !delivered.contains(&message.id()));
+        shown.cloned().collect()
+    }
+}

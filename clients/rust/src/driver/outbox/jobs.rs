@@ -1,0 +1,353 @@
+//! The outbox's slow work: copies, uploads and lookups. The driver polls each job itself, so dropping one stops it at once.
+
+use std::future::{pending, poll_fn};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+use std::{fmt, io};
+
+use futures_util::future::{BoxFuture, FutureExt};
+use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::FileId;
+use throng_protocol::message::{PrepareUpload, UNSENT};
+
+use super::super::Driver;
+use super::schedule::{LOOKUPS_MAX, Stage};
+use super::{OutboxDriver, cannot_save, modify};
+use crate::error::RequestError;
+use crate::outbox::Request;
+use crate::outbox::copies::{FileCopy, NewCopies};
+use crate::outbox::lookup::{self, Lookup};
+use crate::outbox::upload::{TransferError, Uploader, new_file_id, upload};
+use crate::unsent::UnsentMessage;
+
+/// The maximum number of channels that upload at once. More would only share the same uplink.
+const UPLOADS_MAX: usize = 3;
+
+/// The number of steps in which an upload's progress is published, since each one redraws a row.
+const PROGRESS_STEPS: u64 = 100;
+
+/// The longest sleep, which keeps a distant timer within the range of an `Instant`.
+const SLEEP_MS_MAX: u64 = 24 * 3_600_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Copy,
+    Upload,
+    Lookup,
+}
+
+pub(super) struct Job {
+    number: u64,
+    kind: Kind,
+    work: BoxFuture<'static, Outcome>,
+}
+
+impl fmt::Debug for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.kind.fmt(f)
+    }
+}
+
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Copied(Result<NewCopies, RequestError>),
+    /// An error names the file that has failed.
+    Uploaded(Result<(), (FileId, TransferError)>),
+    LookedUp(Result<Lookup, RequestError>),
+}
+
+#[derive(Debug)]
+pub(super) enum Input {
+    Request(Request),
+    Finished(u64, Outcome),
+}
+
+impl OutboxDriver {
+    /// Runs the jobs until [`Driver::advance_outbox`] has work. Cancel-safe.
+    pub(in super::super) async fn woken(&mut self) {
+        let wait_ms = self
+            .due_ms
+            .map(|due_ms| due_ms.saturating_sub(self.clock.now_ms()));
+        let timer = async {
+            match wait_ms {
+                Some(wait_ms) => tokio::time::sleep(Duration::from_millis(wait_ms.min(SLEEP_MS_MAX))).await,
+                None => pending().await,
+            }
+        };
+        let input = poll_fn(|cx| {
+            if let Poll::Ready(Some(request)) = self.requests.poll_recv(cx) {
+                return Poll::Ready(Input::Request(request));
+            }
+            for at in 0..self.jobs.len() {
+                if let Poll::Ready(outcome) = self.jobs[at].work.poll_unpin(cx) {
+                    let number = self.jobs[at].number;
+                    self.stop_job(number);
+                    return Poll::Ready(Input::Finished(number, outcome));
+                }
+            }
+            Poll::Pending
+        });
+        self.input = tokio::select! {
+            biased;
+            input = input => Some(input),
+            () = timer => None,
+        };
+    }
+
+    pub(super) fn next_input(&mut self) -> Option<Input> {
+        let input = self.input.take();
+        input.or_else(|| self.requests.try_recv().ok().map(Input::Request))
+    }
+
+    /// The directory and the uploader that a message with files needs.
+    pub(super) fn file_support(&self) -> Result<(Arc<Path>, Arc<dyn Uploader>), RequestError> {
+        let missing = match (&self.dir, &self.uploader) {
+            (Some(dir), Some(uploader)) => return Ok((dir.clone(), uploader.clone())),
+            (None, _) => "a local store with a directory for files, such as the SQLite store",
+            (_, None) => "the feature `files`, or an uploader in the start options",
+        };
+        Err(RequestError::refused(
+            Code::NotSupported,
+            format!("files in the outbox need {missing}"),
+        ))
+    }
+
+    fn has_job(&self, number: u64) -> bool {
+        self.jobs.iter().any(|job| job.number == number)
+    }
+
+    pub(super) fn stop_job(&mut self, number: u64) {
+        if let Some(at) = self.jobs.iter().position(|job| job.number == number) {
+            self.jobs.remove(at);
+            modify(&self.list, number, &mut |pending| {
+                pending.progress.take().is_some()
+            });
+        }
+    }
+
+    pub(super) fn stop_network_jobs(&mut self) {
+        while let Some(job) = self.jobs.iter().find(|job| job.kind != Kind::Copy) {
+            self.stop_job(job.number);
+        }
+    }
+}
+
+impl Driver {
+    /// Stops all work of a closing client. The messages stay in the store, except those whose files are still being copied.
+    pub(in super::super) fn close_outbox(&mut self) {
+        self.outbox.stop_network_jobs();
+        while let Some(job) = self.outbox.jobs.pop() {
+            self.discard(job.number);
+        }
+        self.outbox.queued.clear();
+        self.outbox.requests.close();
+        while self.outbox.next_input().is_some() {}
+    }
+
+    pub(super) fn start_copy(&mut self, number: u64, sources: Vec<PathBuf>) {
+        let (Some(message), Some(dir)) = (self.outbox.message(number), &self.outbox.dir) else {
+            return;
+        };
+        let targets = message.files.iter().map(|file| dir.join(&file.name));
+        let copies = NewCopies::make(
+            self.config.store.clone(),
+            sources.into_iter().zip(targets).collect(),
+        );
+        let (kind, work) = (Kind::Copy, copies.map(Outcome::Copied).boxed());
+        self.outbox.jobs.push(Job { number, kind, work });
+    }
+
+    pub(super) fn start_upload(&mut self, number: u64, message: Arc<UnsentMessage>) {
+        let running = self.outbox.jobs.iter().filter(|job| job.kind == Kind::Upload);
+        if running.count() >= UPLOADS_MAX || self.outbox.has_job(number) {
+            return;
+        }
+        let (dir, uploader) = match self.outbox.file_support() {
+            Ok(support) => support,
+            Err(error) => return self.give_up(number, &message, error),
+        };
+        let (calls, list) = (self.commands.clone(), self.outbox.list.clone());
+        let work = async move {
+            let total = message
+                .files
+                .iter()
+                .fold(0, |total, file| file.size.saturating_add(total));
+            let step = total.div_ceil(PROGRESS_STEPS).max(1);
+            let mut done = 0_u64;
+            for file in &message.files {
+                let mut progress = |sent: u64| {
+                    let sent = done.saturating_add(sent);
+                    modify(&list, number, &mut |pending| {
+                        let is_visible = pending
+                            .progress
+                            .is_none_or(|(shown, _)| sent.abs_diff(shown) >= step || sent == total);
+                        if is_visible {
+                            pending.progress = Some((sent, total));
+                        }
+                        is_visible
+                    });
+                };
+                let (prepare, path) = (prepare_upload(&message, file), dir.join(&file.name));
+                let mut uploaded = upload(&calls, &*uploader, (&prepare, &path), 1, &mut progress).await;
+                if uploaded.is_err() && is_lost(&path, file.size) {
+                    let text = "attachments: the outbox's copy of a file is missing or damaged";
+                    uploaded = Err(RequestError::refused(Code::InvalidField, text).into());
+                }
+                uploaded.map_err(|error| (file.id, error))?;
+                done = done.saturating_add(file.size);
+            }
+            Ok(())
+        };
+        let (kind, work) = (Kind::Upload, work.map(Outcome::Uploaded).boxed());
+        self.outbox.jobs.push(Job { number, kind, work });
+    }
+
+    pub(super) fn start_lookup(&mut self, number: u64, message: Arc<UnsentMessage>) {
+        let user = self.watched.user.borrow().as_ref().map(|(_, number)| *number);
+        let (Some(user), Some(window_ms), false) = (
+            user,
+            self.machine.idempotency_window_ms(),
+            self.outbox.has_job(number),
+        ) else {
+            return;
+        };
+        let now_ms = self.machine.server_time_ms(self.now_ms());
+        let age_ms = now_ms.saturating_sub(message.first_attempt_ms.unwrap_or(0));
+        // A message that has not failed is looked up only after `retry_too_old`.
+        let is_too_old = message.failure.is_none() || age_ms > window_ms;
+        let calls = self.commands.clone();
+        let work = async move {
+            Outcome::LookedUp(match is_too_old {
+                true => lookup::search(&calls, &message, user, window_ms).await,
+                false => lookup::query(&calls, &message).await,
+            })
+        };
+        let (kind, work) = (Kind::Lookup, work.boxed());
+        self.outbox.jobs.push(Job { number, kind, work });
+    }
+
+    pub(super) fn job_finished(&mut self, number: u64, outcome: Outcome) {
+        let Some(message) = self.outbox.message(number) else {
+            return;
+        };
+        self.outbox.reschedule();
+        match outcome {
+            Outcome::Copied(copies) => self.copied(number, &message, copies),
+            Outcome::Uploaded(Ok(())) => drop(self.outbox.enter(number, Stage::Ready)),
+            Outcome::Uploaded(Err((file, error))) => self.upload_failed(number, &message, file, error),
+            Outcome::LookedUp(found) => self.looked_up(number, &message, found),
+        }
+    }
+
+    fn copied(&mut self, number: u64, message: &UnsentMessage, copies: Result<NewCopies, RequestError>) {
+        let Some(Stage::Copying(reply)) = self.outbox.enter(number, Stage::Uploading) else {
+            return;
+        };
+        let saved = copies.and_then(|copies| {
+            let message = message.with_sizes(&copies.keep());
+            self.config.store.save_unsent(&message).map_err(cannot_save)?;
+            Ok(Arc::new(message))
+        });
+        match &saved {
+            Ok(message) => modify(&self.outbox.list, number, &mut |pending| {
+                (pending.unsent, pending.is_listed) = (message.clone(), true);
+                true
+            }),
+            Err(_) => self.discard(number),
+        }
+        if let Err(Err(error)) = reply.send(saved.map(|message| message.id())) {
+            tracing::warn!(
+                code = error.code_name(),
+                "a message that no caller awaits was not enqueued"
+            );
+        }
+    }
+
+    fn upload_failed(&mut self, number: u64, message: &UnsentMessage, file: FileId, error: TransferError) {
+        match &error {
+            // The cluster is deleting the abandoned upload with this id.
+            TransferError::Request(error) if error.code == Some(Code::TargetGone) => {
+                self.update(number, &|message| message.replace_file_id(file, new_file_id()));
+            }
+            TransferError::Request(error) if error.class == Class::Fatal => {
+                return self.give_up(number, message, error.clone());
+            }
+            _ => tracing::debug!("an upload has failed and will be retried"),
+        }
+        let now_ms = self.outbox.clock.now_ms();
+        if let Some(queued) = self.outbox.queued.get_mut(&number) {
+            queued.upload_error = Some(error.to_string());
+            queued.back_off(now_ms);
+        }
+    }
+
+    fn give_up(&mut self, number: u64, message: &UnsentMessage, mut error: RequestError) {
+        error.outcome_unknown = message.first_attempt_ms.is_some();
+        self.fail_message(number, &error);
+    }
+
+    fn looked_up(&mut self, number: u64, message: &UnsentMessage, found: Result<Lookup, RequestError>) {
+        let (now_ms, op) = (self.outbox.clock.now_ms(), self.op_of(number));
+        let Some(queued) = self.outbox.queued.get_mut(&number) else {
+            return;
+        };
+        queued.back_off(now_ms);
+        let error = match found {
+            Ok(Lookup::Stored(position)) => {
+                self.drop_op(number);
+                return self.stored(number, position);
+            }
+            Ok(Lookup::NeverStored) => {
+                self.update(number, &UnsentMessage::note_never_stored);
+                if let Some(op) = op {
+                    self.machine.renew_send(self.now_ms(), op);
+                    self.outbox.enter(number, Stage::Sending);
+                }
+                return;
+            }
+            Ok(Lookup::NotYetStored) => return,
+            Err(error) if error.class != Class::Fatal => return,
+            Err(error) => error,
+            Ok(Lookup::Unknowable) => {
+                let text = "an earlier attempt may have stored the message, and the history no longer shows whether it has";
+                RequestError::refused(Code::RetryTooOld, text)
+            }
+        };
+        if message.failure.is_none() {
+            self.drop_op(number);
+            self.give_up(number, message, error);
+        }
+        if let Some(queued) = self.outbox.queued.get_mut(&number) {
+            queued.failures = LOOKUPS_MAX;
+        }
+    }
+
+    /// Takes a message out of the state machine, and ignores the result.
+    fn drop_op(&mut self, number: u64) {
+        if let Some(op) = self.op_of(number) {
+            self.replies.remove(&op);
+            self.machine.cancel_send(self.now_ms(), op);
+        }
+    }
+}
+
+fn prepare_upload(message: &UnsentMessage, file: &FileCopy) -> PrepareUpload {
+    PrepareUpload {
+        request: UNSENT,
+        group: message.group().clone(),
+        channel: message.channel().clone(),
+        id: file.id,
+        size: file.size,
+        media_type: file.media_type.clone(),
+    }
+}
+
+/// Whether a copy can never be uploaded. Other errors may pass: a locked phone denies access to protected files.
+fn is_lost(path: &Path, size: u64) -> bool {
+    match std::fs::metadata(path) {
+        Ok(metadata) => metadata.len() != size,
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
