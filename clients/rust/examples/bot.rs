@@ -5,8 +5,8 @@
 use std::{error::Error, path::Path, sync::Arc};
 
 use throng_client::{
-    ChannelId, Client, ClientConfig, Delivery, DeviceId, EntryKind, From, GroupId, OutgoingMessage,
-    RequestError, StaticToken, Trust, UserId,
+    AnnotatedEntry, ChannelId, Client, ClientConfig, DeviceId, EntryKind, From, GroupId, OutgoingMessage,
+    RequestError, StaticToken, Trust, Update, UserId,
 };
 
 #[tokio::main]
@@ -34,13 +34,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     client.join(&group).await?;
     let mut signals = client.signals();
-    let mut entries = client.subscribe(&group, &channel, From::Head).await?;
+    let mut updates = client.subscribe(&group, &channel, From::Head).await?;
     println!("listening as {me}");
     loop {
         tokio::select! {
-            entry = entries.recv() => match entry {
-                // A failed answer, as to a message that was recalled meanwhile, does not stop the bot.
-                Some(entry) => on_entry(&client, &me, &entry).await.unwrap_or_else(|error| eprintln!("{error}")),
+            update = updates.recv_annotated() => match update {
+                Some(Update::Entry { entry, .. }) => {
+                    // A failed answer, as to a message that was recalled meanwhile, does not stop the bot.
+                    if let Err(error) = on_entry(&client, &me, &group, &channel, &entry).await {
+                        eprintln!("{error}");
+                    }
+                }
+                Some(gap) => eprintln!("missed {gap:?}"),
                 None => break,
             },
             Some(signal) = signals.recv() => {
@@ -50,13 +55,24 @@ async fn main() -> Result<(), Box<dyn Error>> {
             }
         }
     }
-    entries
+    updates
         .ended()
         .map_or(Ok(()), |reason| Err(reason.clone().into()))
 }
 
-async fn on_entry(client: &Client, me: &UserId, entry: &Delivery) -> Result<(), RequestError> {
+async fn on_entry(
+    client: &Client,
+    me: &UserId,
+    group: &GroupId,
+    channel: &ChannelId,
+    received: &AnnotatedEntry,
+) -> Result<(), RequestError> {
+    let (entry, annotations) = (&received.entry, &received.annotations);
     if entry.kind != EntryKind::Message.number() || entry.hole != 0 {
+        // New counts arrive as a change to their message.
+        for (reaction, count) in &annotations.reactions.counts {
+            println!("Message {} has {count} {reaction}", entry.target);
+        }
         return Ok(());
     }
     // A system message has the app's name, which a user may have too.
@@ -66,18 +82,23 @@ async fn on_entry(client: &Client, me: &UserId, entry: &Delivery) -> Result<(), 
     }
     let name = display_name(client, &entry.sender).await;
     println!("{name}: {}", String::from_utf8_lossy(&entry.body));
+    if let Some(root) = annotations.thread_root {
+        println!("  in the thread of message {root}");
+    }
+    for file in &annotations.attachments {
+        println!("  attached: {} ({} bytes)", file.name, file.size);
+    }
 
     let options = entry.qualities.as_ref();
     if entry.sender == *me || !options.is_some_and(|options| options.mentions.users.contains(me)) {
         return Ok(());
     }
-    let (group, channel) = (&entry.group, &entry.channel);
     client
-        .add_reaction(group, channel, entry.position(), "👍")
+        .add_reaction(group, channel, received.position(), "👍")
         .await?;
     client.typing(group, channel).await?;
     let reply = OutgoingMessage::new(format!("Hello, {name}!"))
-        .quote(entry.position())
+        .quote(received.position())
         .mention_users([entry.sender.clone()]);
     client.send_message(group, channel, reply).await?;
     Ok(())

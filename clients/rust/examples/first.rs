@@ -2,7 +2,7 @@
 
 use std::{error::Error, path::Path, sync::Arc};
 
-use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, StaticToken, Trust};
+use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, StaticToken, Trust, Update};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -20,12 +20,19 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     client.create_group(&group).await?; // idempotent for its creator
     client.create_channel(&group, &channel).await?;
-    let mut entries = client.subscribe(&group, &channel, From::Head).await?;
+    let mut updates = client.subscribe(&group, &channel, From::Head).await?;
     let ack = client.send(&group, &channel, "hello").await?; // committed by a quorum and on disk
-    while let Some(entry) = entries.recv().await {
+    while let Some(update) = updates.recv_annotated().await {
+        let Update::Entry { entry: received, .. } = update else {
+            continue; // a gap
+        };
+        let (entry, annotations) = (received.entry, received.annotations);
         let text = String::from_utf8_lossy(&entry.body);
         println!("{} {}: {text}", entry.seq, entry.sender);
-        if entry.id == ack.id {
+        for file in annotations.attachments {
+            println!("  attached: {}", file.name);
+        }
+        if entry.seq == ack.seq {
             break;
         }
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, StaticToken, Trust};
+use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, StaticToken, Trust, Update};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -24,17 +24,21 @@ async fn main() -> anyhow::Result<()> {
     let config = ClientConfig::new(edges, trust, Arc::new(StaticToken(token)), device);
     let client = Client::connect(config).await?;
     client.join(&group).await?;
-    let mut entries = client.subscribe(&group, &channel, From::Head).await?;
+    let mut updates = client.subscribe(&group, &channel, From::Head).await?;
     let ack = client.send(&group, &channel, text).await?;
     println!("stored as {}", ack.id);
-    while let Some(entry) = entries.recv().await {
+    while let Some(update) = updates.recv_annotated().await {
+        let Update::Entry { entry: received, .. } = update else {
+            continue;
+        };
+        let entry = received.entry;
         println!(
             "{} {}: {}",
             entry.seq,
             entry.sender,
             String::from_utf8_lossy(&entry.body)
         );
-        if entry.id == ack.id {
+        if entry.seq == ack.seq {
             break;
         }
     }
