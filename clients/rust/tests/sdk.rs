@@ -38,6 +38,8 @@ mod server;
 mod threads;
 #[path = "sdk/trust.rs"]
 mod trust;
+#[path = "sdk/views.rs"]
+mod views;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

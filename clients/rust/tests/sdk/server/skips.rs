@@ -1,5 +1,7 @@
 //! The server in a hot channel: skips, and the reads that they cause.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 impl World {
@@ -33,10 +35,9 @@ impl World {
         let mut entries = Some(self.behind(channel, prev, usize::MAX)).filter(|all| all.len() > PAGE)?;
         let is_slow = reason == SkipReason::Slow;
         let newest = entries.split_off(entries.len() - if is_slow { 0 } else { 2 });
-        let changed: Vec<Seq> = entries
-            .iter()
-            .map(|entry| entry.target)
-            .filter(|target| target.0 > 0)
+        let targets = entries.iter().map(|entry| entry.target);
+        let changed: BTreeSet<Seq> = targets
+            .filter(|target| (Seq(1)..=prev).contains(target))
             .collect();
         let skipped = Skipped {
             channel,
@@ -44,8 +45,8 @@ impl World {
             prev,
             seq: entries.last()?.seq,
             reason,
-            messages: (entries.len() - changed.len()) as u32,
-            changed,
+            messages: entries.iter().filter(|entry| entry.kind == 1).count() as u32,
+            changed: changed.into_iter().collect(),
             revalidate: is_slow,
         };
         Some((skipped, newest))
