@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use crate::client::Session;
 use crate::command::{Command, Reply};
 use crate::execute::{Outcome, execute};
 use crate::failure::Failure;
-use crate::inside::in_context;
+use crate::inside::{in_context, inside};
 use crate::requests::{Answer, Request};
 
 /// A queued request.
@@ -24,6 +25,8 @@ pub struct Call {
     reply: Mutex<Option<BoxFuture<'static, Outcome>>>,
     /// The name after which the [`Answer`] to a listing [`Request`] starts.
     after: Option<String>,
+    aborted: CancellationToken,
+    _session: Arc<Session>,
 }
 
 impl fmt::Debug for Call {
@@ -34,14 +37,17 @@ impl fmt::Debug for Call {
 
 impl Call {
     pub(crate) fn submit(session: Arc<Session>, command: Command) -> Self {
-        let mut reply = in_context(async move { execute(&session, command).await }.boxed()).boxed();
-        // The first poll queues the request.
-        if let Some(outcome) = (&mut reply).now_or_never() {
+        let (starts_on_disk, copy) = (command.starts_on_disk(), session.without_tokens());
+        let mut reply = in_context(async move { execute(&copy, command).await }.boxed()).boxed();
+        // The first poll queues the request. The caller may be a UI thread, which must not wait for the disk.
+        if !starts_on_disk && let Some(outcome) = (&mut reply).now_or_never() {
             reply = ready(outcome).boxed();
         }
         Self {
             reply: Mutex::new(Some(reply)),
             after: None,
+            aborted: CancellationToken::new(),
+            _session: session,
         }
     }
 
@@ -58,10 +64,15 @@ impl Call {
     /// Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
     pub async fn reply(&self) -> Result<Reply, Failure> {
         let reply = self.reply.lock().take();
-        let twice = || Failure::Wrong {
-            detail: "the response has already been awaited".to_owned(),
-        };
-        reply.ok_or_else(twice)?.await
+        let reply = reply.ok_or_else(|| Failure::wrong("the response has already been awaited"))?;
+        // On the runtime, because many responses are written to the local store.
+        let outcome = self.aborted.run_until_cancelled(inside(reply)).await;
+        outcome.ok_or_else(|| Failure::closed("call"))??
+    }
+
+    /// Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
+    pub fn abort(&self) {
+        self.aborted.cancel();
     }
 
     /// Like [`Self::reply`], for a [`Request`].

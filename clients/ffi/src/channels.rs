@@ -255,8 +255,8 @@ impl Channels {
     /// Syncs the list with the cluster now.
     pub async fn refresh(&self) -> Result<(), Failure> {
         let mut list = self.list.lock().0.clone();
-        list.refresh().await?;
-        self.replace(list);
+        let refreshed = inside(async move { list.refresh().await.map(|()| list) });
+        self.replace(refreshed.await??);
         Ok(())
     }
 

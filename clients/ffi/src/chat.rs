@@ -1,16 +1,21 @@
 //! A live view of one channel, for user interfaces. It works offline from the local store.
 
+mod rows;
+
 use std::sync::Arc;
 
 use throng_client::{AnnotatedEntry, Epoch, Seq};
 use tokio::sync::watch;
 
-use crate::client::Session;
+use crate::client::{Client, Session, open_view};
 use crate::execute::direction;
 use crate::failure::Failure;
+use crate::inside::inside;
 use crate::log::LogEntry;
 use crate::presence::Audience;
 use crate::types::{Entry, Place, convert};
+
+pub use rows::{KeyedRow, RowContent, RowDiff, RowReader, RowSplice};
 
 /// The messages that a [`Chat`] shows.
 #[derive(Debug, Clone, Copy, uniffi::Enum)]
@@ -124,6 +129,28 @@ impl Chat {
 }
 
 #[uniffi::export]
+impl Client {
+    /// Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
+    pub async fn open_chat(
+        &self,
+        group: String,
+        channel: String,
+        kind: ViewKind,
+        window: Option<u32>,
+    ) -> Result<Chat, Failure> {
+        let client = self.session.client.clone();
+        let opened = inside(async move {
+            let chat = open_view(&client, &group, &channel, kind)?;
+            if let Some(messages) = window {
+                chat.set_window(messages as usize);
+            }
+            Ok::<_, Failure>(chat)
+        });
+        Ok(Chat::new(opened.await??, Arc::clone(&self.session)))
+    }
+}
+
+#[uniffi::export]
 impl Chat {
     /// Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
     pub async fn next(&self, version: Option<u64>) -> Result<ChatView, Failure> {
@@ -179,13 +206,22 @@ impl Chat {
 
     /// Loads a page before or after `anchor`.
     pub async fn load(&self, anchor: u64, after: bool) -> Result<(), Failure> {
-        Ok(self.chat()?.load(Seq(anchor), direction(after)).await?)
+        let chat = self.chat()?;
+        Ok(inside(async move { chat.load(Seq(anchor), direction(after)).await }).await??)
+    }
+
+    /// Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
+    pub fn set_position(&self, seq: Option<u64>) {
+        if let Ok(chat) = self.chat() {
+            chat.set_position(seq.map(Seq));
+        }
     }
 
     /// Hides a message from this user on all devices. This cannot be undone.
     pub async fn hide(&self, target: Place) -> Result<(), Failure> {
         let (epoch, seqs) = (Epoch(target.epoch), vec![Seq(target.seq)]);
-        Ok(self.chat()?.hide(epoch, seqs).await?)
+        let chat = self.chat()?;
+        Ok(inside(async move { chat.hide(epoch, seqs).await }).await??)
     }
 
     /// Whether the view is closed.

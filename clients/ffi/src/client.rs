@@ -1,15 +1,10 @@
-//! The exported client object and its configuration.
+//! The exported client object.
 
 use std::fmt;
-use std::path::Path;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use throng_client::{
-    ClientConfig, DeviceId, From, InboxStart, LiveList, NameError, ReadUpTo, RequestError, SubscribeOptions,
-    TokenError, TokenSource, Trust, UserId, token_fn,
-};
+use throng_client::{DeviceId, From, InboxStart, LiveList, ReadUpTo, RequestError, SubscribeOptions, UserId};
 use throng_client_sqlite::SqliteStore;
 
 use crate::call::Call;
@@ -17,50 +12,19 @@ use crate::channels::Channels;
 use crate::chat::{Chat, ViewKind};
 use crate::command::Command;
 use crate::entries::Entries;
-use crate::failure::{Failure, NoToken};
-use crate::fork::Process;
+use crate::failure::Failure;
 use crate::inside::runtime;
 use crate::notices::{Notices, Source};
+use crate::outbox::Outbox;
 use crate::rate_limits::{self, RateLimit};
 use crate::receipts::LiveReceipts;
 use crate::requests::{Answer, Request};
+use crate::start::{self, Config, StartOptions, Tokens};
 use crate::state::{self, SessionState, Transport};
 use crate::types::Place;
 use crate::types::named;
 use crate::unsent::Unsent;
-
-/// The application's source of access tokens.
-#[uniffi::export(with_foreign)]
-pub trait Tokens: Send + Sync {
-    /// Returns a fresh token for the user. Called for each connection, on a thread that may block.
-    fn token(&self) -> Result<String, NoToken>;
-}
-
-/// The configuration of a client.
-#[derive(Debug, Clone, uniffi::Record)]
-pub struct Config {
-    /// The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
-    pub edges: Vec<String>,
-    /// The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
-    pub ca: String,
-    /// The name in the edges' certificates, if it differs from the hosts in `edges`.
-    pub server_name: Option<String>,
-    /// Identifies this installation.
-    pub device: String,
-    /// The path of the local store, a SQLite file. Without it, nothing is persisted.
-    pub store: Option<String>,
-    /// The user that the tokens authenticate; required with `store`.
-    pub user: Option<String>,
-    /// How many seconds a stored message is retried, including time offline; two minutes by default.
-    pub sends_wait_s: Option<u64>,
-}
-
-/// Requests without an answer, above all messages that are written without a network. Further ones wait for room, and are lost with the
-/// process.
-const REQUESTS_MAX: usize = 10_000;
-
-/// A year: the clock of a process is not reckoned further.
-const SENDS_WAIT_S_MAX: u64 = 365 * 24 * 3_600;
+use crate::uploads::Uploads;
 
 /// The starting point of a subscription.
 #[derive(Debug, Clone, Copy, uniffi::Enum)]
@@ -92,23 +56,34 @@ impl Start {
 /// One user's session.
 #[derive(uniffi::Object)]
 pub struct Client {
-    session: Arc<Session>,
+    pub(crate) session: Arc<Session>,
 }
 
 /// What lives as long as anything that an application has of it: a language may let go of the client before that.
+#[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) client: throng_client::Client,
     /// The channel list as any view has read it last.
-    pub(crate) newest_list: Mutex<LiveList>,
+    pub(crate) newest_list: Arc<Mutex<LiveList>>,
+    pub(crate) store: Option<Arc<SqliteStore>>,
+    pub(crate) uploads: Arc<Uploads>,
     /// The name of this installation.
     pub(crate) device: DeviceId,
     /// The user of the configuration.
-    configured_user: Option<UserId>,
+    pub(crate) configured_user: Option<UserId>,
     /// The client only borrows it: a language that has ended must not be called to let go of it.
-    _tokens: Arc<dyn Tokens>,
+    pub(crate) _tokens: Option<Arc<dyn Tokens>>,
 }
 
 impl Session {
+    /// A copy that the runtime's thread may drop, because dropping it does not call the language.
+    pub(crate) fn without_tokens(&self) -> Self {
+        Self {
+            _tokens: None,
+            ..self.clone()
+        }
+    }
+
     /// The authenticated user, or the configured one before the first session.
     pub(crate) fn user(&self) -> Option<UserId> {
         let authenticated = self.client.user().map(|(user, _)| user);
@@ -130,25 +105,48 @@ impl fmt::Debug for Client {
 
 #[uniffi::export]
 impl Client {
-    /// Starts connecting and returns immediately.
+    /// Starts a client without waiting for the network. It reads the certificates and the store on the caller's thread.
+    #[uniffi::constructor]
+    pub fn open(config: Config, options: StartOptions, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
+        let session = Arc::new(start::session(config, options, tokens)?);
+        Ok(Self { session })
+    }
+
+    /// Like `open`, with the default options.
     #[uniffi::constructor]
     pub fn start(config: Config, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
-        let trust = match config.ca.as_str() {
-            "" => Trust::system()?,
-            file => Trust::ca_file(Path::new(file))?,
-        };
-        Self::start_with(config, trust, tokens)
+        Self::open(config, StartOptions::default(), tokens)
     }
 
     /// Like `start`, but trusts these DER certificates in place of `config.ca`. Android provides the system's CAs only
     /// through Java.
     #[uniffi::constructor]
     pub fn start_with_roots(
-        config: Config,
+        mut config: Config,
         roots: Vec<Vec<u8>>,
         tokens: Arc<dyn Tokens>,
     ) -> Result<Self, Failure> {
-        Self::start_with(config, Trust::system_roots(roots)?, tokens)
+        config.ca.clear();
+        let options = StartOptions {
+            system_roots: Some(roots),
+            ..StartOptions::default()
+        };
+        Self::open(config, options, tokens)
+    }
+
+    /// Describes the damaged store file that was set aside, if there is one.
+    pub fn store_damage(&self) -> Option<String> {
+        Some(self.session.store.as_ref()?.damage()?.to_string())
+    }
+
+    /// Opens a view of the outbox for one reader.
+    pub fn outbox(&self) -> Outbox {
+        Outbox::new(&self.session.client)
+    }
+
+    /// Returns the outbox's uploads, which the language must perform.
+    pub fn uploads(&self) -> Arc<Uploads> {
+        Arc::clone(&self.session.uploads)
     }
 
     /// Returns the authenticated user; before the first session, that of the configuration.
@@ -161,7 +159,7 @@ impl Client {
         Call::submit(Arc::clone(&self.session), command)
     }
 
-    /// Waits until the session is open. Fails if the client is closed.
+    /// Waits until the session is open. Fails if the client is closed, or cannot get a token or trust an edge at its start.
     pub async fn opened(&self) -> Result<(), Failure> {
         Ok(self.session.client.opened().await?)
     }
@@ -223,21 +221,8 @@ impl Client {
 
     /// Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
     pub fn view(&self, group: String, channel: String, kind: ViewKind) -> Result<Chat, Failure> {
-        let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
-        let _inside = runtime()?.enter();
-        let client = &self.session.client;
-        let chat = match kind {
-            ViewKind::Messages {
-                allow_skip,
-                hide_replies,
-            } => {
-                let options = SubscribeOptions::interactive().allow_skip(allow_skip);
-                client.chat_with(&group, &channel, options.hide_replies(hide_replies))
-            }
-            ViewKind::Replies { root } => client.thread_view(&group, &channel, root.into()),
-            ViewKind::Pins => client.pins_view(&group, &channel),
-        };
-        Ok(Chat::new(chat?, Arc::clone(&self.session)))
+        let chat = open_view(&self.session.client, &group, &channel, kind)?;
+        Ok(Chat::new(chat, Arc::clone(&self.session)))
     }
 
     /// Watches the read receipts of a channel.
@@ -274,7 +259,7 @@ impl Client {
         Ok(())
     }
 
-    /// Marks a channel as processed up to a position, where the next run resumes.
+    /// Marks a channel as processed up to a position, where the next run resumes. It blocks while it writes to the store.
     pub fn has_done(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
         let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
         Ok(self.session.client.has_done(&group, &channel, place.into())?)
@@ -302,17 +287,17 @@ impl Client {
         rate_limits::after(&self.session.client, last).await
     }
 
-    /// Suspends the client when the app moves to the background: notifies the edge and then sends nothing.
+    /// Like `Command::Background`, but not in call order.
     pub async fn background(&self) {
         self.session.client.background().await;
     }
 
-    /// Reconnects immediately, when the app is visible again or woken by a push.
+    /// Like `Command::Foreground`, but not in call order.
     pub async fn foreground(&self) -> Result<(), Failure> {
         Ok(self.session.client.foreground().await?)
     }
 
-    /// Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
+    /// Like `Command::NetworkChanged`, but not in call order.
     pub async fn network_changed(&self) -> Result<(), Failure> {
         Ok(self.session.client.rebind().await?)
     }
@@ -324,44 +309,6 @@ impl Client {
 }
 
 impl Client {
-    fn start_with(config: Config, trust: Trust, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
-        let invalid = |argument: &str, error: NameError| Failure::Wrong {
-            detail: format!("{argument}: {error}"),
-        };
-        let device = DeviceId::try_from(config.device.as_str()).map_err(|error| invalid("device", error))?;
-        let user = config.user.as_deref().map(UserId::try_from);
-        let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device.clone());
-        settings.requests_max = REQUESTS_MAX;
-        if let Some(server_name) = config.server_name {
-            settings.server_name = server_name;
-        }
-        if let Some(file) = config.store.as_deref().map(Path::new) {
-            let Some(user) = user.clone().transpose().map_err(|error| invalid("user", error))? else {
-                let detail = "`store` requires `user`".to_owned();
-                return Err(Failure::Wrong { detail });
-            };
-            settings.store = Process::current().open_store(file, || {
-                let store = SqliteStore::open(file, &user)?;
-                Ok(match config.sends_wait_s {
-                    Some(wait_s) => store.let_sends_wait(Duration::from_secs(wait_s.min(SENDS_WAIT_S_MAX))),
-                    None => store,
-                })
-            })?;
-        }
-        let _inside = runtime()?.enter();
-        let client = throng_client::Client::start(settings)?;
-        let session = Session {
-            newest_list: Mutex::new(client.channel_list()?),
-            client,
-            device,
-            configured_user: user.and_then(Result::ok),
-            _tokens: tokens,
-        };
-        Ok(Self {
-            session: Arc::new(session),
-        })
-    }
-
     pub(crate) async fn subscribe_from(
         &self,
         group: &str,
@@ -379,20 +326,24 @@ impl Client {
     }
 }
 
-/// Calls the application's token source on a thread that may block, without owning it.
-fn token_source(tokens: &Arc<dyn Tokens>) -> Arc<dyn TokenSource> {
-    let lent = Arc::downgrade(tokens);
-    token_fn(move || {
-        let lent = Weak::clone(&lent);
-        let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
-            Some(tokens) => tokens.token(),
-            None => Err(NoToken::Because {
-                detail: "the application has released the client".to_owned(),
-            }),
-        });
-        async move {
-            let token = asked.await.map_err(|error| TokenError(error.to_string()))?;
-            token.map_err(|error| TokenError(error.to_string()))
+/// Opens a view, which reads the local store.
+pub(crate) fn open_view(
+    client: &throng_client::Client,
+    group: &str,
+    channel: &str,
+    kind: ViewKind,
+) -> Result<throng_client::Chat, Failure> {
+    let (group, channel) = (named("group", group)?, named("channel", channel)?);
+    let _inside = runtime()?.enter();
+    Ok(match kind {
+        ViewKind::Messages {
+            allow_skip,
+            hide_replies,
+        } => {
+            let options = SubscribeOptions::interactive().allow_skip(allow_skip);
+            client.chat_with(&group, &channel, options.hide_replies(hide_replies))
         }
-    })
+        ViewKind::Replies { root } => client.thread_view(&group, &channel, root.into()),
+        ViewKind::Pins => client.pins_view(&group, &channel),
+    }?)
 }

@@ -11,6 +11,7 @@ use crate::log::{BlockVersions, EntryPage, LogEntry, Mentions, Outgoing, Reactio
 use crate::members::{Heading, Member, MemberPage, Profile};
 use crate::moderation::{BanTerms, BannedUser, ReportedMessage};
 use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
+use crate::outbox::{CancelOutcome, LocalFile};
 use crate::presence::OnlineState;
 use crate::push::ShownMessage;
 use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
@@ -81,6 +82,49 @@ pub enum Command {
     ShareReceipts { sharing: Option<bool> },
     /// Reads a page of a group's messages that match a query. Reply: `FoundHits`.
     Search { group: String, query: SearchQuery },
+    /// Gives pending messages a few seconds, and then releases the socket and the store.
+    Background,
+    /// Reconnects immediately.
+    Foreground,
+    /// Migrates the connection, or reconnects a WebSocket.
+    NetworkChanged,
+    /// Stops or resumes all attempts to connect.
+    SetNetworkAvailable { available: bool },
+    /// Holds a connection until no message is pending, the timeout has passed or the call is released. Reply: `Counted`, with the
+    /// number still pending.
+    Flush { timeout_ms: u64 },
+    /// Sends a failed message of the outbox again. Reply: `Retried`.
+    RetrySend { id: u64 },
+    /// Removes a message from the outbox. Reply: `Cancelled`.
+    CancelSend { id: u64 },
+    /// Reads a profile from the local store alone. Reply: `FoundProfiles`.
+    StoredProfile { user: String },
+    /// Empties the store of a closed client, as the last step of a sign-out. It logs a failure, and leaves an empty file.
+    ClearStore,
+    /// Closes the client, and deletes its store with all side files.
+    EraseStore,
+}
+
+impl Command {
+    /// Whether it uses the local store before it makes any request.
+    pub(crate) fn starts_on_disk(&self) -> bool {
+        matches!(
+            self,
+            Self::Profiles { .. }
+                | Self::StoredProfile { .. }
+                | Self::ReviewNotifications { .. }
+                | Self::ClearStore
+                | Self::EraseStore
+                | Self::InGroup {
+                    command: GroupCommand::ReadProfile,
+                    ..
+                }
+                | Self::InChannel {
+                    command: ChannelCommand::ReadProfile,
+                    ..
+                }
+        )
+    }
 }
 
 /// A command for a group. The reply is `Done` unless another is named.
@@ -153,10 +197,6 @@ pub enum GroupCommand {
 /// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "UniFFI has no boxes, and a command is moved once"
-)]
 pub enum ChannelCommand {
     /// Creates the channel.
     Create,
@@ -213,6 +253,11 @@ pub enum ChannelCommand {
     ReadReceipts,
     /// Starts an upload, or completes it after the `PUT`. Reply: `FoundUpload`, or `Done` once the file is stored.
     PrepareUpload { id: u64, size: u64, media_type: String },
+    /// Puts a message and copies of its files into the outbox. Reply: `Enqueued`.
+    Enqueue {
+        outgoing: Outgoing,
+        files: Vec<LocalFile>,
+    },
 }
 
 /// A command for a message. The reply is `Stored` unless another is named.
@@ -399,5 +444,14 @@ pub enum Reply {
         next: Option<String>,
         missing: u32,
         unindexed: u64,
+    },
+    Enqueued {
+        id: u64,
+    },
+    Retried {
+        found: bool,
+    },
+    Cancelled {
+        outcome: CancelOutcome,
     },
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use throng_client::{Code, Device, PushKeys};
+use throng_client::{Code, Device, LocalStore as _, PushKeys};
 
 use crate::client::Session;
 use crate::command::Reply;
@@ -87,5 +87,12 @@ pub(crate) async fn unregister(session: &Session) -> Outcome {
         // An older cluster has no devices.
         Err(error) if error.code == Some(Code::NotSupported) => Ok(Reply::Done),
         outcome => done(outcome),
+    }
+}
+
+/// The last step of the Rust SDK's `sign_out`.
+pub(crate) fn clear_store(session: &Session) {
+    if let Some(Err(error)) = session.store.as_ref().map(|store| store.clear()) {
+        tracing::error!(%error, "cannot erase the local store");
     }
 }

@@ -13,11 +13,14 @@ use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, direct, members, moderation, presence, push, reactions, receipts, search, threads};
+use crate::{
+    devices, direct, members, moderation, outbox, presence, push, reactions, receipts, search, threads,
+};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
 /// Executes a command. The first poll enqueues its first request.
+#[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
     let client = &session.client;
     let key =
@@ -81,6 +84,29 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
         Command::Blocked => direct::blocked(client).await,
         Command::ShareReceipts { sharing } => receipts::share(client, sharing).await,
         Command::Search { group, query } => search::page(session, &group, query).await,
+        Command::Background => {
+            client.background().await;
+            Ok(Reply::Done)
+        }
+        Command::Foreground => done(client.foreground().await),
+        Command::NetworkChanged => done(client.rebind().await),
+        Command::SetNetworkAvailable { available } => {
+            client.set_network_available(available).await;
+            Ok(Reply::Done)
+        }
+        Command::Flush { timeout_ms } => Ok(Reply::Counted {
+            count: client.flush(Duration::from_millis(timeout_ms)).await as u64,
+        }),
+        Command::RetrySend { id } => Ok(Reply::Retried {
+            found: client.retry_send(ClientMessageId(id)).await?,
+        }),
+        Command::CancelSend { id } => Ok(client.cancel_send(ClientMessageId(id)).await?.into()),
+        Command::StoredProfile { user } => members::stored_profile(client, &user),
+        Command::ClearStore => {
+            devices::clear_store(session);
+            Ok(Reply::Done)
+        }
+        Command::EraseStore => Ok(client.sign_out_locally().await.map(|()| Reply::Done)?),
     }
 }
 
@@ -174,10 +200,8 @@ async fn in_channel(
     let numbers = |seqs: Vec<u64>| seqs.into_iter().map(Seq).collect();
     match command {
         C::Create => done(client.create_channel(group, channel).await),
-        C::Send { outgoing } => {
-            let ack = client.send_message(group, channel, outgoing.build()?).await?;
-            Ok(Reply::Stored { ack: ack.into() })
-        }
+        C::Send { outgoing } => outbox::send(client, group, channel, outgoing).await,
+        C::Enqueue { outgoing, files } => outbox::enqueue(client, group, channel, outgoing, files).await,
         C::QuerySend { id } => query_send(client, group, channel, id).await,
         C::History { anchor, after, limit } => {
             let read =

@@ -61,6 +61,13 @@ impl Failure {
         }
     }
 
+    /// The configuration is invalid, or a call is misused.
+    pub(crate) fn wrong(detail: &str) -> Self {
+        Self::Wrong {
+            detail: detail.to_owned(),
+        }
+    }
+
     /// The application has closed a view.
     pub(crate) fn closed(view: &str) -> Self {
         Self::Closed {

@@ -12,6 +12,7 @@ use throng_client_sqlite::SqliteStore;
 use tokio::runtime::Handle;
 
 use crate::failure::Failure;
+use crate::logs::Logs;
 
 /// How long a fork waits for the pause, and how long the pause lasts at most. A write to a store may take a second.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -21,6 +22,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct Process {
     id: u32,
     pub(crate) runtime: OnceLock<Result<Handle, String>>,
+    pub(crate) logs: Logs,
     /// The open stores, with their canonical paths.
     stores: Mutex<Vec<(PathBuf, Weak<SqliteStore>)>>,
     /// The files that an ancestor had open when it forked.

@@ -19,10 +19,12 @@ mod files;
 mod fork;
 mod inside;
 mod log;
+mod logs;
 mod members;
 mod moderation;
 mod notices;
 mod notifications;
+mod outbox;
 mod presence;
 mod push;
 mod rate_limits;
@@ -31,17 +33,21 @@ mod receipts;
 mod records;
 mod requests;
 mod search;
+mod start;
 mod state;
 mod stream;
 mod subscriber;
 mod threads;
 mod types;
 mod unsent;
+mod uploads;
 
 pub use call::Call;
 pub use channels::{Channels, Last, ListRow, ListView, Listed, Preview};
-pub use chat::{Chat, ChatRow, ChatView, Row, Shown, ViewKind};
-pub use client::{Client, Config, Start, Tokens};
+pub use chat::{
+    Chat, ChatRow, ChatView, KeyedRow, Row, RowContent, RowDiff, RowReader, RowSplice, Shown, ViewKind,
+};
+pub use client::{Client, Start};
 pub use command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand, Reply};
 pub use devices::{ListedDevice, Registration};
 pub use entries::{Entries, Next};
@@ -52,10 +58,12 @@ pub use log::{
     BlockVersions, ChangedBlock, EntryKind, EntryPage, GoneReason, LogEntry, Mentions, Outgoing, Quote,
     Reaction,
 };
+pub use logs::{LogLevel, LogRecord, next_log, set_log_level};
 pub use members::{Heading, Member, MemberPage, Profile};
 pub use moderation::{BanTerms, BannedUser, ReportedMessage};
 pub use notices::Notices;
 pub use notifications::{EffectiveLevel, NotificationSettings, NotifyCommand, NotifySetting, QuietHours};
+pub use outbox::{CancelOutcome, LocalFile, Outbox, OutboxView, PendingMessage, SendStatus};
 pub use presence::{Audience, OnlineState};
 pub use push::ShownMessage;
 pub use rate_limits::{RateLimit, rate_limit_of};
@@ -64,11 +72,13 @@ pub use receipts::LiveReceipts;
 pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, MentionPage, Rights};
 pub use requests::{Answer, Request};
 pub use search::{SearchHit, SearchQuery};
+pub use start::{Config, StartOptions, Tokens, delete_store};
 pub use state::{SessionState, Transport};
 pub use stream::{Received, Signal, Skip, SkipReason, StreamEvent};
 pub use subscriber::Subscriber;
 pub use threads::ThreadSummary;
 pub use types::{Ack, Entry, Event, Page, Place, Unread};
 pub use unsent::Unsent;
+pub use uploads::{Upload, UploadRequest, Uploads};
 
 uniffi::setup_scaffolding!("throng");

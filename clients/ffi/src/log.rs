@@ -111,6 +111,15 @@ pub struct Quote {
     pub place: Place,
 }
 
+impl From<&throng_client::Quote> for Quote {
+    fn from(quote: &throng_client::Quote) -> Self {
+        Self {
+            channel: quote.channel.as_ref().map(|channel| channel.as_str().to_owned()),
+            place: quote.position.into(),
+        }
+    }
+}
+
 /// The members that a message mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
@@ -322,10 +331,7 @@ impl LogEntry {
             version: entry.version.0,
             gone,
             content_type: options.content_type,
-            quote: options.quote.map(|quote| Quote {
-                channel: quote.channel.map(|channel| channel.as_str().to_owned()),
-                place: quote.position.into(),
-            }),
+            quote: options.quote.as_ref().map(Quote::from),
             mentions: Mentions {
                 all: options.mentions.all,
                 roles: texts(&options.mentions.roles, RoleId::as_str),

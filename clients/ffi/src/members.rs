@@ -97,18 +97,31 @@ pub(crate) async fn find(client: &Client, group: &GroupId, users: &[String]) -> 
 }
 
 /// Returns the profiles in the order of `users`.
+impl From<throng_client::Profile> for Profile {
+    fn from(profile: throng_client::Profile) -> Self {
+        Self {
+            user: profile.user.as_str().to_owned(),
+            display_name: profile.display_name,
+            avatar_url: profile.avatar_url,
+            data: profile.data,
+        }
+    }
+}
+
+pub(crate) fn stored_profile(client: &Client, user: &str) -> Outcome {
+    let found = client.stored_profile(&named("user", user)?)?;
+    Ok(Reply::FoundProfiles {
+        profiles: found.into_iter().map(Profile::from).collect(),
+    })
+}
+
 pub(crate) async fn profiles(client: &Client, users: &[String]) -> Outcome {
     let users = parse("users", users)?;
     let mut found = client.profiles(&users).await?;
     let profiles = users
         .iter()
         .filter_map(|user| found.remove(user))
-        .map(|profile| Profile {
-            user: profile.user.as_str().to_owned(),
-            display_name: profile.display_name,
-            avatar_url: profile.avatar_url,
-            data: profile.data,
-        });
+        .map(Profile::from);
     Ok(Reply::FoundProfiles {
         profiles: profiles.collect(),
     })

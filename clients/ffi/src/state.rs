@@ -1,6 +1,7 @@
 //! The connection state.
 
 use throng_client::{CloseReason, State};
+use tokio::sync::watch;
 
 /// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
@@ -55,6 +56,14 @@ fn closed(reason: &CloseReason) -> SessionState {
         code: (*reason != CloseReason::Local).then(|| reason.code_name().to_owned()),
         why: reason.to_string(),
     }
+}
+
+/// Waits until the client is closed or released.
+pub(crate) async fn until_closed(state: &watch::Receiver<State>) {
+    let _ = state
+        .clone()
+        .wait_for(|state| matches!(state, State::Closed(_)))
+        .await;
 }
 
 /// Waits until it stands otherwise.

@@ -1,0 +1,175 @@
+//! The configuration of a client, and its start.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use throng_client::{ClientConfig, DeviceId, NameError, TokenError, TokenSource, Trust, UserId, token_fn};
+use throng_client_sqlite::SqliteStore;
+
+use crate::client::Session;
+use crate::failure::{Failure, NoToken};
+use crate::fork::Process;
+use crate::inside::runtime;
+use crate::uploads::{self, Uploads};
+
+/// The application's source of access tokens.
+#[uniffi::export(with_foreign)]
+pub trait Tokens: Send + Sync {
+    /// Returns a fresh token for the user. Called for each connection, on a thread that may block.
+    fn token(&self) -> Result<String, NoToken>;
+}
+
+/// The configuration of a client.
+#[derive(Debug, Clone, uniffi::Record)]
+pub struct Config {
+    /// The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
+    pub edges: Vec<String>,
+    /// The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
+    pub ca: String,
+    /// The name in the edges' certificates, if it differs from the hosts in `edges`.
+    pub server_name: Option<String>,
+    /// Identifies this installation.
+    pub device: String,
+    /// The path of the local store, a SQLite file. Without it, nothing is persisted.
+    pub store: Option<String>,
+    /// The user that the tokens authenticate; required with `store`.
+    pub user: Option<String>,
+    /// How many seconds a stored message is retried, including time offline; two minutes by default.
+    pub sends_wait_s: Option<u64>,
+}
+
+/// Requests without an answer, above all messages that are written without a network. Further ones wait for room, and are lost with the
+/// process.
+const REQUESTS_MAX: usize = 10_000;
+
+/// A year: the clock of a process is not reckoned further.
+const SENDS_WAIT_S_MAX: u64 = 365 * 24 * 3_600;
+
+/// The options of a client that [`Config`] lacks.
+#[derive(Clone, Default, uniffi::Record)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// Starts suspended, as after `Command::Background`.
+    #[uniffi(default)]
+    pub in_background: bool,
+    /// The CA certificates in PEM, or one in DER, in place of the file in the configuration.
+    #[uniffi(default)]
+    pub ca: Option<Vec<u8>>,
+    /// The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
+    #[uniffi(default)]
+    pub system_roots: Option<Vec<Vec<u8>>>,
+    /// An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
+    #[uniffi(default)]
+    pub proxy: Option<String>,
+    /// Only reads the store, which must exist, and does not send its outbox.
+    #[uniffi(default)]
+    pub read_only: bool,
+}
+
+/// Omits the proxy, which may have a password.
+impl fmt::Debug for StartOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StartOptions").finish_non_exhaustive()
+    }
+}
+
+/// Erases a store that no client has open, with its side files. It blocks, and succeeds if there is none.
+#[uniffi::export]
+#[expect(clippy::needless_pass_by_value, reason = "UniFFI passes owned values")]
+pub fn delete_store(path: String) -> Result<(), Failure> {
+    Ok(SqliteStore::delete(Path::new(&path))?)
+}
+
+/// Starts a session. It blocks while it reads the certificates and the store.
+pub(crate) fn session(
+    config: Config,
+    options: StartOptions,
+    tokens: Arc<dyn Tokens>,
+) -> Result<Session, Failure> {
+    let trust = match (config.ca.as_str(), options.ca, options.system_roots) {
+        ("", Some(bytes), _) => Trust::ca_bytes(&bytes)?,
+        ("", None, Some(roots)) => Trust::system_roots(roots)?,
+        ("", None, None) => Trust::system()?,
+        (file, None, _) => Trust::ca_file(Path::new(file))?,
+        (_, Some(_), _) => return Err(Failure::wrong("pass the CA as a file or as bytes, not both")),
+    };
+    let (uploader, queued) = uploads::queue();
+    let mut start = throng_client::StartOptions::default()
+        .in_background(options.in_background)
+        .uploader(uploader);
+    if let Some(proxy) = options.proxy {
+        start = start.proxy(proxy.parse().map_err(|error| invalid("proxy", &error))?);
+    }
+    let device = DeviceId::try_from(config.device.as_str()).map_err(|error| invalid("device", &error))?;
+    let user = config.user.as_deref().map(UserId::try_from);
+    let store = open_store(&config, user.as_ref(), options.read_only)?;
+    let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device.clone());
+    settings.requests_max = REQUESTS_MAX;
+    if let Some(server_name) = config.server_name {
+        settings.server_name = server_name;
+    }
+    if let Some(store) = store.clone() {
+        settings.store = store;
+    }
+    let _inside = runtime()?.enter();
+    let client = throng_client::Client::start_with(settings, start)?;
+    Ok(Session {
+        newest_list: Arc::new(Mutex::new(client.channel_list()?)),
+        uploads: Arc::new(Uploads::new(queued, &client)),
+        client,
+        store,
+        device,
+        configured_user: user.and_then(Result::ok),
+        _tokens: Some(tokens),
+    })
+}
+
+fn open_store(
+    config: &Config,
+    user: Option<&Result<UserId, NameError>>,
+    read_only: bool,
+) -> Result<Option<Arc<SqliteStore>>, Failure> {
+    let (file, user) = match (&config.store, user) {
+        (None, _) if read_only => return Err(Failure::wrong("a read-only client requires `store`")),
+        (None, _) => return Ok(None),
+        (Some(_), None) => return Err(Failure::wrong("`store` requires `user`")),
+        (Some(_), Some(Err(error))) => return Err(invalid("user", error)),
+        (Some(file), Some(Ok(user))) => (Path::new(file), user),
+    };
+    let opened = Process::current().open_store(file, || {
+        let store = match read_only {
+            true => SqliteStore::open_read_only(file, user)?,
+            false => SqliteStore::open_or_recover(file, user)?,
+        };
+        Ok(match config.sends_wait_s {
+            Some(wait_s) => store.let_sends_wait(Duration::from_secs(wait_s.min(SENDS_WAIT_S_MAX))),
+            None => store,
+        })
+    });
+    opened.map(Some)
+}
+
+fn invalid(argument: &str, error: &dyn fmt::Display) -> Failure {
+    Failure::wrong(&format!("{argument}: {error}"))
+}
+
+/// Calls the application's token source on a thread that may block, without owning it.
+fn token_source(tokens: &Arc<dyn Tokens>) -> Arc<dyn TokenSource> {
+    let lent = Arc::downgrade(tokens);
+    token_fn(move || {
+        let lent = Weak::clone(&lent);
+        let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
+            Some(tokens) => tokens.token(),
+            None => Err(NoToken::Because {
+                detail: "the application has released the client".to_owned(),
+            }),
+        });
+        async move {
+            let token = asked.await.map_err(|error| TokenError(error.to_string()))?;
+            token.map_err(|error| TokenError(error.to_string()))
+        }
+    })
+}
