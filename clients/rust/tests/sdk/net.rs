@@ -31,6 +31,8 @@ pub enum Admission {
     Refuses,
     /// Completes the handshake, and closes the link immediately.
     Ends,
+    /// Completes the handshake, and closes the link with `token_expired`.
+    TokenExpired,
     /// Completes the handshake, and drops all later packets.
     HandshakeOnly,
     /// Never responds.
@@ -50,6 +52,7 @@ pub struct TestEdge {
     /// The start and end of a slow upload, which delays all frames behind it.
     carries: Mutex<Option<(Instant, Instant)>>,
     handshakes: AtomicUsize,
+    unanswered: AtomicUsize,
 }
 
 impl TestEdge {
@@ -86,6 +89,11 @@ impl TestEdge {
     /// The number of handshakes that clients have started.
     pub fn handshakes(&self) -> usize {
         self.handshakes.load(Ordering::SeqCst)
+    }
+
+    /// The number of datagrams that handshakes have cost while the edge was silent.
+    pub fn unanswered(&self) -> usize {
+        self.unanswered.load(Ordering::SeqCst)
     }
 }
 
@@ -163,6 +171,7 @@ impl Net {
             held: Mutex::default(),
             carries: Mutex::default(),
             handshakes: AtomicUsize::new(0),
+            unanswered: AtomicUsize::new(0),
         });
         places.insert(addr, place.clone());
         (addr.to_string(), place)
@@ -187,10 +196,15 @@ impl Carrier for Net {
                 place: place.clone(),
             };
             sleep_until(path.arrival()).await;
-            let admission = *place.admission.lock().unwrap();
-            if admission == Admission::Silent {
-                return pending().await;
+            // As in quinn: one datagram and one to give up, and two more after each timeout, which doubles.
+            let mut timeout = Duration::from_secs(1);
+            while *place.admission.lock().unwrap() == Admission::Silent {
+                place.unanswered.fetch_add(2, Ordering::SeqCst);
+                tokio::time::sleep(timeout).await;
+                timeout *= 2;
+                path.incarnation = *place.incarnation.borrow();
             }
+            let admission = *place.admission.lock().unwrap();
             sleep_until(path.arrival()).await;
             if admission == Admission::Refuses {
                 return Err(LinkClosed::Refused.into());
@@ -201,6 +215,8 @@ impl Carrier for Net {
             let (here, there) = links(&path, addr);
             if admission == Admission::Ends {
                 there.close(0, "not here");
+            } else if admission == Admission::TokenExpired {
+                there.close(throng_client::Code::TokenExpired.number().into(), "");
             }
             let (world, name) = (self.world.clone(), place.name.clone());
             tokio::spawn(async move { world.serve(name, Arc::new(there)).await });

@@ -1,4 +1,4 @@
-//! Verification against the system's CAs.
+//! Verification against the system's CAs, and against a CA that is given as bytes.
 
 use std::process::Command;
 
@@ -38,4 +38,25 @@ async fn a_system_ca_does_not_make_a_localhost_certificate_valid_for_other_hosts
     let output = tokio::task::spawn_blocking(move || child.output()).await;
     let report = String::from_utf8(output.unwrap().unwrap().stdout).unwrap();
     assert!(report.contains("ok. 1 passed"), "{report}");
+}
+
+#[tokio::test]
+async fn a_ca_is_accepted_in_pem_or_der_and_another_one_does_not_close_a_started_client() {
+    let (world, portal) = (World::new(), World::new());
+    let pem = std::fs::read_to_string(world.ca_file()).unwrap();
+    let der = STANDARD.decode(
+        pem.lines()
+            .filter(|line| !line.starts_with('-'))
+            .collect::<String>(),
+    );
+    let mut config = config(&world, vec![world.edge("edge")]);
+    for bytes in [pem.into_bytes(), der.unwrap()] {
+        config.trust = Trust::ca_bytes(&bytes).unwrap();
+        Client::connect(config.clone()).await.unwrap();
+        assert!(Trust::ca_bytes(&bytes[..bytes.len() / 2]).is_err());
+    }
+    config.edges = vec![portal.edge("portal")];
+    let client = Client::start(config).unwrap();
+    assert_eq!(client.opened().await.unwrap_err().code_name(), "untrusted");
+    assert!(matches!(*client.state().borrow(), State::Connecting { .. }));
 }
