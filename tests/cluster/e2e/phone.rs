@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use throng_client::{Client, State, Subscription};
+use throng_cluster::phone::{self, Orders};
 use throng_tools::assert_timed;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
@@ -163,4 +164,26 @@ async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_t
     let missed = timeout(START, entries.recv()).await.expect("in time");
     assert_eq!(&missed.expect("it goes on").body[..], b"while it is away");
     assert_timed("the return to the foreground", began.elapsed(), MOVED);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_message_is_lost_or_repeated_in_a_day_of_a_phone() {
+    // The phones' apps are further processes of this test.
+    std::thread::spawn(phone::run_if_launched)
+        .join()
+        .expect("no panic");
+    if !throng_tools::on_linux("/proc") {
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let this_test = "phone::no_message_is_lost_or_repeated_in_a_day_of_a_phone";
+    let orders = Orders {
+        binary: crate::throng(),
+        seeds: 1..4,
+        app_args: ["--exact", this_test, "--nocapture"].map(String::from).to_vec(),
+        quick: true,
+        dir: dir.path().to_owned(),
+    };
+    let report = phone::run(&orders).await.expect("the cluster starts");
+    assert!(report.violations.is_empty(), "{report:#?}");
 }

@@ -21,6 +21,7 @@ pub mod load;
 pub mod logs;
 pub mod nodes;
 pub mod operate;
+pub mod phone;
 pub mod planes;
 pub mod pools;
 mod preload;

@@ -20,6 +20,7 @@ use throng_cluster::history;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
+use throng_cluster::phone;
 use throng_cluster::planes;
 use throng_cluster::pools;
 use throng_cluster::process::Binary;
@@ -107,6 +108,8 @@ enum Command {
     ShardLoss(ShardLoss),
     /// Block UDP and disturb TCP in front of an edge; check the Rust SDK's fallback to WebSocket
     Fallback(Fallback),
+    /// Play days of phones that are suspended, killed and cut off; check their outboxes, views and traffic; needs Linux
+    Phones(Phones),
     /// Upload, download and delete attachments while leaders are killed; check that no object is leaked or orphaned
     Files(Files),
     /// Import a trace as history, also while leaders and the tool are killed; check the export and the absence of side effects
@@ -152,6 +155,15 @@ struct History {
     /// Enforce the time limit in a build with debug assertions too; for an optimised --binary
     #[arg(long)]
     timed: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Phones {
+    /// Number of phones; each plays one seed, from --seed on
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
+    seeds: u32,
     #[command(flatten)]
     common: Common,
 }
@@ -287,6 +299,7 @@ struct Common {
 }
 
 fn main() -> ExitCode {
+    phone::run_if_launched();
     let cli = Cli::parse();
     run(cli.command).unwrap_or_else(|error| {
         let _ = writeln!(std::io::stderr(), "error: {error:#}");
@@ -367,6 +380,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Pools(args) => runtime.block_on(args.run()),
         Command::ShardLoss(args) => runtime.block_on(args.run()),
         Command::Fallback(args) => runtime.block_on(args.run()),
+        Command::Phones(args) => runtime.block_on(args.run()),
         Command::Files(args) => runtime.block_on(args.run()),
         Command::History(args) => runtime.block_on(args.run()),
         Command::Chart(args) => args.run("chart.py"),
@@ -529,6 +543,20 @@ impl Fallback {
         };
         let report = fallback::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl Phones {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = phone::Orders {
+            binary: self.common.binary()?,
+            seeds: self.common.seed..self.common.seed.saturating_add(self.seeds.into()),
+            app_args: Vec::new(),
+            quick: false,
+            dir: self.common.dir()?,
+        };
+        let report = phone::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
     }
 }
 

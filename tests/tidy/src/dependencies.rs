@@ -141,6 +141,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-state",
             "throng-raft-store",
             "throng-client",
+            "throng-client-sqlite",
             // `throng-cluster` hosts the command for power-cut tests, so that all fault tests share one binary.
             "throng-power",
             // Checks recorded histories for linearizability.

@@ -189,6 +189,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the clients and back ends of the scenarios; the time is simulated",
     ),
     (
+        "tests/cluster/src/phone/app.rs",
+        "the moment at which the user opens the app is a random input",
+    ),
+    (
+        "tests/cluster/src/phone/days.rs",
+        "the time between two steps is a random input",
+    ),
+    (
         "tests/cluster/src/grey/faults.rs",
         "the length of a fault, and the window in which goodput is measured",
     ),
