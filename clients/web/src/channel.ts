@@ -56,7 +56,7 @@ export class Channel {
   /** The reason why the channel cannot be read, if any. */
   error: ThrongError | undefined;
   /**
-   * The seq of a message on screen, or `Infinity` at the end. In a hot channel the messages around it are refreshed first and never evicted.
+   * The seq of a message on screen, or `Infinity` at the end. The messages around it are never evicted, and in a hot channel are refreshed first.
    * Loading a page moves it there.
    */
   focus = Number.POSITIVE_INFINITY;
@@ -152,8 +152,8 @@ export class Channel {
   }
 
   /** @internal */
-  retain(holder: object, { allowSkip = true, hideReplies }: ChatOptions = {}): void {
-    this.holders.set(holder, { allowSkip, hideReplies });
+  retain(holder: object, { allowSkip = true, hideReplies, window }: ChatOptions = {}): void {
+    this.holders.set(holder, { allowSkip, hideReplies, window });
     if (this.hasSkippedReplies && !hideReplies) {
       this.hasSkippedReplies = false;
       this.timeline.dropRuns();
@@ -588,7 +588,16 @@ export class Channel {
       return [];
     } finally {
       this.pages -= 1;
+      if (this.applyWindow()) this.notify();
     }
+  }
+
+  /** Returns whether it has unloaded messages. An open thread or list of pins needs the messages that were delivered to it. */
+  private applyWindow(): boolean {
+    const window = Math.max(0, ...[...this.holders.values()].map((one) => one.window ?? 0));
+    if (!window || this.pages || this.lists.size > 0 || !this.timeline.trim(window, this.focus)) return false;
+    this.quotes.evicted();
+    return true;
   }
 
   private take(told: Told, epoch: number): void {
@@ -609,6 +618,7 @@ export class Channel {
       this.unsubscribe();
     }
     if ('reset' in told || 'gone' in told) for (const list of this.lists) list.reread('skip' in told);
+    this.applyWindow();
     this.loadAcked();
     this.tell();
   }

@@ -14,6 +14,11 @@ export interface ChatOptions {
   allowSkip?: boolean | undefined;
   /** Whether to leave out the replies that are only in their threads, and uncounted placeholders. By default replies appear as quotes. */
   hideReplies?: boolean | undefined;
+  /**
+   * Bounds the loaded messages to about this number, at least 400: the newest 200 and those around {@link Channel.focus}. The others become gaps.
+   * The largest window of a channel's chats applies to all of them. By default there is none.
+   */
+  window?: number | undefined;
 }
 
 /** An open view of a channel. The channel stays subscribed until all of its chats are closed. Each array keeps its identity until it changes. */

@@ -47,7 +47,7 @@ import { feed, type SubscribeOptions, type Subscription, subscribe } from './sub
 import * as threads from './threads.ts';
 import type { Message } from './wire/frames.ts';
 import type { Ack, Audience, Fields, InboxNews, Messages, Receipts, Responses, Signalled } from './wire/schema.ts';
-import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
+import { change, DELETE, type EnqueueOptions, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
 export interface Options {
@@ -135,6 +135,7 @@ export class Client {
   private readonly notifier = new Notifier(this);
   private readonly activity = new Activity(this);
   private readonly watches = new ReceiptWatches(this);
+  private readonly outboxLoaded: Promise<void>;
   private lastSession: Session | undefined;
 
   constructor(options: Options) {
@@ -153,7 +154,7 @@ export class Client {
       () => this.outgoingChanged(),
       (message, error) => this.dropped(message, error),
     );
-    void this.outbox.begin();
+    this.outboxLoaded = this.outbox.begin();
     this.connection.onClose(() => {
       this.outbox.close();
       const { state } = this;
@@ -332,6 +333,20 @@ export class Client {
    */
   send(group: string, channel: string, body: Body, options: SendOptions = {}): Promise<Sent> {
     return abortable(options.signal, () => this.connection.whileOpen(() => this.outbox.addOrDrop({ group, channel }, body, options)));
+  }
+
+  /**
+   * Queues a message, and resolves with its key once it is in the store, also offline. The outbox uploads its `files` first, and continues after a
+   * reload. A refused message stays in the outbox until {@link Outbox.again} or {@link Outbox.cancel}.
+   */
+  enqueue(group: string, channel: string, body: Body, options: EnqueueOptions = {}): Promise<bigint> {
+    return abortable(options.signal, () => this.connection.whileOpen(() => this.outbox.addDetached({ group, channel }, body, options)));
+  }
+
+  /** Waits up to `timeoutMs` until no message is pending, and returns how many still are. Refused ones do not count. */
+  async flush(timeoutMs: number): Promise<number> {
+    await this.outboxLoaded;
+    return this.outbox.flush(timeoutMs);
   }
 
   /** Returns the position of the message that the user has stored under an id, within the idempotency window. */
@@ -798,9 +813,14 @@ export class Client {
     return this.notifier.removeDevice(name, options);
   }
 
-  /** Removes this device, and closes the client. After a failure the client stays open, because the device may still receive pushes. */
+  /** Removes this device, and then acts like {@link signOutLocally}. After a failure the client stays open, because the device may still receive pushes. */
   signOut(options?: CallOptions): Promise<void> {
     return this.notifier.signOut(options);
+  }
+
+  /** Closes the client and erases its store with all pending messages, without the network. The clients of other tabs with this `storeName` close too. */
+  signOutLocally(): Promise<void> {
+    return this.outbox.signOut();
   }
 
   /** With `true`, reports input: the user is active for 60 s, or until a call with `false`. Only changes are sent, and an older edge gets none. */
@@ -917,8 +937,8 @@ export class Client {
         this.follows.opened(session);
         this.watches.renewAll();
         this.listing.refresh();
-        // Watches end with their connection.
-        if (isReconnect) this.profilesChanged(ALL_PROFILES);
+        // Watches end with their connection, and stored profiles have none.
+        if (isReconnect || this.cache.hasServedStored) this.profilesChanged(ALL_PROFILES);
         isReconnect = true;
       },
       received: (message) => this.receive(message),

@@ -181,6 +181,11 @@ export class Connection {
     }
   }
 
+  /** A wait that ends early at a network change, or when the connection closes. */
+  async backOff(ms: number, signal?: AbortSignal): Promise<void> {
+    if (!this.isClosed) await this.wait(this.sleepers, ms, signal);
+  }
+
   /** A wait that only closing the connection ends early. */
   private async hold(ms: number, signal?: AbortSignal): Promise<void> {
     if (!this.isClosed) await this.wait(this.cleanups, ms, signal);

@@ -49,6 +49,13 @@ export interface UploadOptions extends TransferOptions {
   id?: bigint | undefined;
 }
 
+/** A file for {@link Client.enqueue}. `name` and `mediaType` have the defaults of {@link UploadOptions}. */
+export interface LocalFile extends Pick<UploadOptions, 'name' | 'mediaType'>, Pick<Attachment, 'width' | 'height' | 'durationMs'> {
+  file: Blob;
+  /** A small picture of the file. */
+  thumbnail?: Blob | undefined;
+}
+
 /** How an attachment is presented. */
 export function attachmentKind({ mediaType }: Pick<Attachment, 'mediaType'>): AttachmentKind {
   return INLINE.test(mediaType) ? (mediaType.trim().slice(0, 5).toLowerCase().replace('image', 'photo') as AttachmentKind) : 'file';
@@ -125,12 +132,18 @@ async function put({ url, headers }: UploadUrl, file: Blob, signal: AbortSignal,
   return response.status;
 }
 
-export async function upload(client: Client, place: Place, file: Blob, options: UploadOptions): Promise<Attachment> {
-  const { id = randomId(), mediaType = file.type || 'application/octet-stream', onProgress, signal } = options;
-  const { size } = file;
-  let name = options.name ?? (file as File).name ?? 'file';
+/** The attachment that a file becomes. */
+export function describe(file: Blob, { id = randomId(), mediaType = file.type || 'application/octet-stream', name: given }: UploadOptions): Attachment {
+  let name = given ?? (file as File).name ?? 'file';
   // Removes the last character before the extension.
   while (bytes(name).length > FILE_NAME_BYTES_MAX) name = name.replace(/.(?=(\.\w{1,16})?$)/su, '');
+  return { id, name, mediaType, size: file.size };
+}
+
+export async function upload(client: Client, place: Place, file: Blob, options: UploadOptions): Promise<Attachment> {
+  const { onProgress, signal } = options;
+  const attachment = describe(file, options);
+  const { id, mediaType, size } = attachment;
   let failed = failure('the store has not kept the file');
   for (let puts = 1; ; puts += 1) {
     const target = await prepareUpload(client, place, id, size, mediaType, { signal });
@@ -152,7 +165,7 @@ export async function upload(client: Client, place: Place, file: Blob, options: 
     }
   }
   onProgress?.(size, size);
-  return { id, name, mediaType, size };
+  return attachment;
 }
 
 export async function download(client: Client, place: Place, position: Position, id: bigint, { onProgress, signal }: TransferOptions) {

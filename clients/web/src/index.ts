@@ -9,7 +9,7 @@ export { Channel } from './channel.ts';
 export { Chat, type ChatOptions, type LoadOptions } from './chat.ts';
 export { Client, type ClientEvents, type Options, type State } from './client.ts';
 export { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
-export { type AttachmentKind, attachmentKind, type FileUrls, type TransferOptions, type UploadOptions, type UploadUrl } from './files.ts';
+export { type AttachmentKind, attachmentKind, type FileUrls, type LocalFile, type TransferOptions, type UploadOptions, type UploadUrl } from './files.ts';
 export type { Follower } from './follow.ts';
 export type {
   CursorOptions,
@@ -60,4 +60,4 @@ export type { LastMessage, Row, RowLevel } from './wire/rows.ts';
 /** The frames of the protocol, for {@link Client.request}. */
 export type * as Wire from './wire/schema.ts';
 export type { Qualities, Signalled } from './wire/schema.ts';
-export type { MentionsInput, ModifyOptions, SendOptions, Sent } from './writes.ts';
+export type { EnqueueOptions, MentionsInput, ModifyOptions, SendOptions, Sent } from './writes.ts';

@@ -2,19 +2,25 @@
 import { guard } from './arguments.ts';
 import type { Client } from './client.ts';
 import { type ErrorCode, ThrongError } from './errors.ts';
+import { upload } from './files.ts';
 import { serializable } from './json.ts';
 import { type Body, keyOf, type Place, type Position } from './model.ts';
 import { Queues } from './queues.ts';
 import { OUTBOX_REJECTING } from './signatures.ts';
 import type { Outgoing, Store } from './store.ts';
 import { encode } from './wire/flat.ts';
-import { outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
+import { type EnqueueOptions, outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
 
 /** How long a message waits for its answer before another tab may try. */
 const ANSWER_WITHIN_MS = 10_000;
 const PAGE_MAX = 300;
 /** A tab with an older SDK would send a message without its attachments. It skips one that is stored as refused. */
 const NEEDS_NEWER_SDK = 'this message has attachments, which need a newer SDK';
+/** The same for a message whose files the outbox uploads. */
+const NEEDS_UPLOADING_SDK = 'this message has queued files, which need a newer SDK';
+/** How long later messages of a channel wait for an upload before they overtake it. */
+const UPLOAD_HOLDS_MS = 10_000;
+const UPLOAD_PAUSE_MAX_MS = 60_000;
 
 /** The outcome of {@link Channel.send}. */
 export type Fate =
@@ -46,6 +52,8 @@ function defectOf(message: Outgoing): ThrongError | undefined {
   }
 }
 
+const needsUpload = (message: Outgoing): boolean => message.progress !== undefined;
+
 /** Orders appends to a store where there are no Web Locks. */
 const appends = new Queues<Store>();
 
@@ -60,6 +68,10 @@ export class Outbox {
   private waiters = new Map<bigint, (fate: Fate) => void>();
   /** The keys of the messages that were in the store at the start. */
   private restored = new Set<bigint>();
+  /** The uploads of this tab by message, and whether each still holds back later messages. */
+  private readonly uploads = new Map<bigint, { holds: boolean; abort: AbortController }>();
+  /** Those of `all` that the cluster has stored, and that wait for their delivery. */
+  private readonly acked = new WeakSet<Outgoing>();
   private tabs: BroadcastChannel | undefined;
   /** The messages of this tick, which are appended to the store together. */
   private batch: { messages: Outgoing[]; stored: Promise<void> } | undefined;
@@ -74,19 +86,21 @@ export class Outbox {
   ) {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
-    this.tabs.onmessage = ({ data }: MessageEvent<Outgoing | { key: bigint; fate: Fate; isDropped?: boolean }>) => {
-      if ('fate' in data) this.met(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
+    this.tabs.onmessage = ({ data }: MessageEvent<Place | { isSignedOut: true } | { key: bigint; fate: Fate; isDropped?: boolean }>) => {
+      if ('isSignedOut' in data) this.erase().catch((error: Error) => client.warn(`the store was not erased: ${error.message}`));
+      else if ('fate' in data) this.met(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
       // Whoever comes after that tab finds nothing, unless it was closed before it was done.
       else void this.send(data);
     };
   }
 
   private save(message: Outgoing): Promise<void> {
-    return this.store.put(message.attachments ? { refused: NEEDS_NEWER_SDK, ...message } : message);
+    return this.store.put(message.attachments ? { refused: message.blobs ? NEEDS_UPLOADING_SDK : NEEDS_NEWER_SDK, ...message } : message);
   }
 
   private async loadAll(): Promise<Outgoing[]> {
-    return (await this.store.outgoing()).map(({ refused, ...rest }) => (refused && refused !== NEEDS_NEWER_SDK ? { ...rest, refused } : rest));
+    const markers = [NEEDS_NEWER_SDK, NEEDS_UPLOADING_SDK];
+    return (await this.store.outgoing()).map(({ refused, ...rest }) => (refused && !markers.includes(refused) ? { ...rest, refused } : rest));
   }
 
   /** @internal Resumes the sends of an earlier page. */
@@ -118,16 +132,59 @@ export class Outbox {
     return this.enqueue(outgoing({ group, channel }, body, options));
   }
 
+  /** @internal Queues a message, and returns its key once it is in the store. */
+  async addDetached(place: Place, body: Body, options: EnqueueOptions): Promise<bigint> {
+    const message = outgoing(place, body, options);
+    await this.insert(message);
+    return message.key;
+  }
+
+  /** @internal Waits until no message is pending, and returns how many still are. */
+  async flush(timeoutMs: number): Promise<number> {
+    const { client } = this;
+    const pending = (): number => this.all.filter((one) => !one.refused && !this.acked.has(one)).length;
+    let stops: (() => void)[] = [];
+    client.connection.nudge();
+    if (pending() > 0)
+      await new Promise<void>((end) => {
+        stops = [client.on('outgoing', () => pending() || end()), client.host.after(timeoutMs, end), client.connection.onClose(end)];
+      });
+    for (const stop of stops) stop();
+    return pending();
+  }
+
+  /** @internal Closes the client and erases its store. The other tabs of the store do the same, because their writes would recreate it. */
+  async signOut(): Promise<void> {
+    if (this.name && this.store.erase && typeof BroadcastChannel !== 'undefined') {
+      // The channel of a closed client is closed.
+      const tabs = this.tabs ?? new BroadcastChannel(`throng ${this.name}`);
+      tabs.postMessage({ isSignedOut: true });
+      tabs.close();
+    }
+    await this.erase();
+  }
+
+  private async erase(): Promise<void> {
+    this.client.close();
+    this.all = [];
+    this.changed();
+    await this.store.erase?.();
+  }
+
   private async enqueue(message: Outgoing): Promise<Fate> {
     const fate = new Promise<Fate>((resolve) => this.waiters.set(message.key, resolve));
+    await this.insert(message);
+    return fate;
+  }
+
+  private async insert(message: Outgoing): Promise<void> {
     this.all = [...this.all, serializable(message)];
     // Before the listeners, which may send as well.
     const stored = this.append(message);
     this.changed();
     await stored;
-    this.tabs?.postMessage(message);
+    this.tabs?.postMessage({ group: message.group, channel: message.channel });
     void this.send(message);
-    return fate;
   }
 
   /** Stores a message after all others. Its order comes from the store, under a lock that tabs get in call order: the clock may step back. */
@@ -158,7 +215,8 @@ export class Outbox {
     if (old.isTooOld && (await this.isStored(old))) return this.discard(key);
     // What was refused has changed nothing, and its key may be too old.
     const { refused, code, isTooOld, ...rest } = old;
-    const message = { ...rest, key: key + 1n, firstAttemptMs: 0 };
+    // The cluster may have dropped its unused uploads.
+    const message = { ...rest, key: key + 1n, firstAttemptMs: 0, ...(rest.blobs && { progress: 0 }) };
     this.all = this.all.map((one) => (one.key === key ? serializable({ ...message }) : one));
     await this.save(message);
     await this.store.remove(key);
@@ -180,6 +238,7 @@ export class Outbox {
 
   /** Discards a refused message. */
   async discard(key: bigint): Promise<void> {
+    this.uploads.get(key)?.abort.abort();
     this.all = this.all.filter((one) => one.key !== key);
     await this.store.remove(key);
     this.changed();
@@ -222,7 +281,7 @@ export class Outbox {
   }
 
   /** Sends what waits in the channel of a message, one after the other. */
-  private async send(of: Outgoing): Promise<void> {
+  private async send(of: Place): Promise<void> {
     const place = keyOf(of);
     const isSending = this.sending.has(place);
     this.sending.set(place, true);
@@ -248,7 +307,11 @@ export class Outbox {
   }
 
   private async drain(place: string): Promise<void> {
-    const left = async (): Promise<Outgoing[]> => (await this.loadAll()).filter((one) => keyOf(one) === place && !one.refused);
+    const left = async (): Promise<Outgoing[]> => {
+      const all = (await this.loadAll()).filter((one) => keyOf(one) === place && !one.refused);
+      const held = all.map((one) => needsUpload(one) && this.startUpload(one)).indexOf(true);
+      return all.filter((one, at) => !needsUpload(one) && (held < 0 || at < held));
+    };
     for (let all = await left(); all.length > 0; all = await left()) {
       for (const message of all) {
         if (await this.one(message)) continue;
@@ -256,6 +319,71 @@ export class Outbox {
         return;
       }
     }
+  }
+
+  /** Starts a message's upload unless it runs, and returns whether later messages still wait for it. */
+  private startUpload(message: Outgoing): boolean {
+    const running = this.uploads.get(message.key);
+    if (running) return running.holds;
+    const state = { holds: true, abort: new AbortController() };
+    this.uploads.set(message.key, state);
+    const stopTimer = this.client.host.after(UPLOAD_HOLDS_MS, () => {
+      state.holds = false;
+      void this.send(message);
+    });
+    // A channel's uploads run in order, in one tab at a time.
+    void this.exclusively(`${keyOf(message)}\nfiles`, () => this.uploadFiles(message, state.abort.signal)).then(() => {
+      stopTimer();
+      this.uploads.delete(message.key);
+      void this.send(message);
+    });
+    return true;
+  }
+
+  /** Uploads until all files are stored, the cluster refuses one, or the message has left the outbox. */
+  private async uploadFiles(message: Outgoing, signal: AbortSignal): Promise<void> {
+    const { client } = this;
+    const { progress, ...rest } = message;
+    const { key, group, channel, attachments, blobs = [] } = rest;
+    const isWanted = async (): Promise<boolean> =>
+      !signal.aborted && !client.connection.isClosed && (await this.loadAll()).some((one) => one.key === key && needsUpload(one) && !one.refused);
+    const total = [...blobs].reduce((sum, [, blob]) => sum + blob.size, 0);
+    let fate: Fate | undefined;
+    for (let tries = 0; await isWanted(); tries += 1) {
+      try {
+        await client.opened({ signal });
+        let before = 0;
+        for (const [id, blob] of blobs) {
+          const { mediaType } = attachments?.find((one) => one.id === id) ?? {};
+          const onProgress = (done: number): void => this.showProgress(key, (before + done) / total);
+          await upload(client, { group, channel }, blob, { id, mediaType, signal, onProgress });
+          before += blob.size;
+        }
+        break;
+      } catch (error) {
+        const { isTemporary, message: refused, code = 'invalid_field' } = error as ThrongError;
+        if (!isTemporary) {
+          fate = { refused: refused || code, code, isTooOld: false };
+          break;
+        }
+        await client.connection.backOff(Math.min(UPLOAD_PAUSE_MAX_MS, 1_000 * 2 ** tries), signal).catch(() => {});
+      }
+    }
+    // Under the lock of `cancel`, so that a cancelled message does not come back.
+    await this.exclusively(keyOf(message), async () => {
+      if (!(await isWanted())) return;
+      await this.save({ ...rest, ...fate });
+      this.showProgress(key);
+      if (fate) this.settle(key, fate);
+    });
+  }
+
+  private showProgress(key: bigint, now?: number): void {
+    this.all = this.all.map((one) => {
+      const { progress, ...rest } = one;
+      return one.key === key ? serializable(now === undefined ? rest : { ...rest, progress: now }) : one;
+    });
+    this.changed();
   }
 
   /** Whether it is known what became of it. Throws the refusal of a rate limit. */
@@ -320,12 +448,14 @@ export class Outbox {
   }
 
   private met(key: bigint, fate: Fate, isDropped = false): void {
+    this.uploads.get(key)?.abort.abort();
     this.all = this.all.flatMap((one) => {
       if (one.key !== key) return [one];
       if ('refused' in fate) return isDropped || fate.code === 'cancelled' ? [] : [serializable({ ...one, ...fate })];
       const channel = this.client.channel(one.group, one.channel);
       // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
       if (!channel.isOpen || (fate.repeat && one.id !== undefined)) return [];
+      this.acked.add(one);
       channel.acknowledged(fate.stored.seq);
       return [one];
     });

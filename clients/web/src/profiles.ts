@@ -1,8 +1,9 @@
-// The profile cache: LRU with a time to live, request coalescing, and invalidation by one-shot watches.
+// The profile cache: LRU with a time to live, request coalescing, and invalidation by one-shot watches. The store answers without a connection.
 import type { CallOptions } from './abort.ts';
 import type { Client } from './client.ts';
 import { batches, touch } from './collections.ts';
 import { ThrongError } from './errors.ts';
+import { afterUpdates } from './kept.ts';
 
 /** A user's profile. Fields that are not set are empty. All of them are untrusted text. */
 export interface Profile {
@@ -56,6 +57,13 @@ const BATCH_MAX = 64;
 export const FRESH_MS = 300_000;
 /** The key of a group's own heading among those of its channels. */
 const GROUP = '';
+/** The key of the last {@link CACHED_MAX} profiles in the store. */
+const STORED = 'profiles';
+/** Without a connection, a lookup waits this long for users that the store lacks, and then omits them. */
+const MISSING_WAIT_MS = 2_000;
+
+/** By user, or by group and channel. `undefined` records that there is no profile. */
+type Stored = Map<string, Profile | Heading | undefined>;
 
 /** Caches values by name, and loads those that are requested in one tick together. */
 class Cache<Value> {
@@ -97,23 +105,27 @@ function maskOf<Update extends object>(update: Update, ...keys: (keyof Update & 
 
 /** The profiles that a client has read. */
 export class Profiles {
+  /** Whether a lookup has returned stored values, which the next connection must announce as changed. */
+  hasServedStored = false;
   private readonly users = new Cache<Profile>(async (users) => {
     const { profiles } = await this.client.request('ReadProfiles', { users: [...new Set(users)], watch: true });
-    return new Map(profiles.map(({ user, display_name, avatar_url, data }) => [user, { user, displayName: display_name, avatarUrl: avatar_url, data }]));
+    const found = new Map(profiles.map(({ user, display_name, avatar_url, data }) => [user, { user, displayName: display_name, avatarUrl: avatar_url, data }]));
+    return this.save('', users, found);
   });
+  private reading: Promise<Stored> | undefined;
   private readonly groups = new Map<string, Cache<Heading>>();
 
   constructor(private readonly client: Client) {}
 
   async read(users: readonly string[]): Promise<Map<string, Profile>> {
-    const found = await Promise.all([...new Set(users)].map((user) => this.users.get(user)));
+    const found = await this.lookUp(this.users, '', [...new Set(users)]);
     return new Map(found.flatMap((one) => (one ? [[one.user, one]] : [])));
   }
 
   async heading(group: string, channel?: string): Promise<Heading> {
     const name = channel ?? GROUP;
     const cache = touch(this.groups, group, this.groups.get(group) ?? new Cache((names) => this.loadHeadings(group, names)), GROUPS_MAX);
-    const found = await cache.get(name);
+    const [found] = await this.lookUp(cache, `${group}\n`, [name]);
     if (found) return found;
     // No notice would report that the channel has been created, or opened to the user.
     cache.entries.delete(name);
@@ -139,11 +151,60 @@ export class Profiles {
   invalidate({ users, groups, all }: ProfileChange): void {
     for (const user of all ? this.users.entries.keys() : users) this.users.entries.delete(user);
     for (const group of all ? this.groups.keys() : groups) this.groups.delete(group);
+    // The change may be an erasure.
+    if (users.length + groups.length === 0) return;
+    this.updateStored((stored) => {
+      for (const key of stored.keys()) if (users.includes(key) || groups.some((group) => key.startsWith(`${group}\n`))) stored.delete(key);
+    });
+  }
+
+  private async lookUp<Value>(cache: Cache<Value>, prefix: string, names: string[]): Promise<(Value | undefined)[]> {
+    const { connection, host } = this.client;
+    const fresh = Promise.all(names.map((name) => cache.get(name)));
+    const fallBack = async (): Promise<(Value | undefined)[]> => {
+      const stored = await this.loadStored();
+      const count = names.filter((name) => stored.has(prefix + name)).length;
+      if (count > 0 && count < names.length) await new Promise<void>((resolve) => host.after(MISSING_WAIT_MS, resolve));
+      if (count === 0 || connection.session || connection.isClosed) return fresh;
+      this.hasServedStored = true;
+      return names.map((name) => stored.get(prefix + name) as Value | undefined);
+    };
+    return connection.session ? fresh : Promise.race([fresh, fallBack()]);
+  }
+
+  /** Concurrent lookups share one read. */
+  private loadStored(): Promise<Stored> {
+    this.reading ??= this.readStored().finally(() => {
+      this.reading = undefined;
+    });
+    return this.reading;
+  }
+
+  private async readStored(): Promise<Stored> {
+    return ((await this.client.store.get(STORED)) as Stored | undefined) ?? new Map();
+  }
+
+  private save<Value extends Profile | Heading>(prefix: string, names: string[], found: Map<string, Value>): Map<string, Value> {
+    this.updateStored((stored) => {
+      for (const name of names) touch(stored, prefix + name, found.get(name), CACHED_MAX);
+    });
+    return found;
+  }
+
+  /** Reads the store each time, because other tabs write to it too. */
+  private updateStored(change: (stored: Stored) => void): void {
+    const { store } = this.client;
+    void afterUpdates(store, async () => {
+      const stored = await this.readStored();
+      change(stored);
+      await store.set(STORED, stored);
+    });
   }
 
   private async loadHeadings(group: string, names: string[]): Promise<Map<string, Heading>> {
     const channels = [...new Set(names)].filter((name) => name !== GROUP);
     const found = await this.client.request('ReadGroupProfile', { group, channels, watch: true });
-    return new Map([{ ...found, channel: GROUP }, ...found.channels].map(({ channel, title, topic }) => [channel, { title, topic }]));
+    const headings = new Map([{ ...found, channel: GROUP }, ...found.channels].map(({ channel, title, topic }) => [channel, { title, topic }]));
+    return this.save(`${group}\n`, names, headings);
   }
 }

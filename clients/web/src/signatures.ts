@@ -29,11 +29,12 @@ import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
 import { REPORT_REASONS } from './moderation.ts';
 import type { Outgoing } from './store.ts';
+import { WINDOW_MIN } from './timeline.ts';
 import { ATTACHMENTS_MAX, FILE_NAME_BYTES_MAX, isMediaType, isReaction, SEARCH_CURSOR_BYTES_MAX, SEARCH_HITS_MAX } from './wire/checks.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
 import { REQUESTS } from './wire/schema.ts';
-import type { SendOptions } from './writes.ts';
+import type { EnqueueOptions, SendOptions } from './writes.ts';
 
 /** The methods that return a promise. A new one does not compile without a signature. */
 type AsyncMethod<T> = { [Name in keyof T]: T[Name] extends (...args: never[]) => Promise<unknown> ? Name : never }[keyof T] & string;
@@ -63,7 +64,20 @@ const SEND_KEYS: (keyof SendOptions)[] = [
   'alsoInChannel',
   'attachments',
 ];
-const OUTGOING_KEYS: (keyof Outgoing)[] = ['group', 'channel', 'order', 'key', 'firstAttemptMs', 'body', 'groupMentions', 'refused', 'code', 'isTooOld'];
+const OUTGOING_KEYS: (keyof Outgoing)[] = [
+  'group',
+  'channel',
+  'order',
+  'key',
+  'firstAttemptMs',
+  'body',
+  'groupMentions',
+  'refused',
+  'code',
+  'isTooOld',
+  'blobs',
+  'progress',
+];
 const ROW_KEYS: (keyof Listed | keyof GroupChannel)[] = [
   ...(['group', 'groupTitle', 'peer', 'channel', 'private', 'archived', 'isDefault', 'pinned', 'hidden', 'draft', 'stale', 'unconfirmed', 'last'] as const),
   ...(['epoch', 'head', 'oldest', 'read', 'counted', 'generation', 'unread', 'mentions', 'named', 'badge', 'level', 'rule', 'until'] as const),
@@ -165,6 +179,19 @@ const sendOptions = withRule(
   ({ targets, mentions }: SendOptions & { mentions?: Partial<Mentions> } = {}) =>
     !(targets?.length && (mentions?.all || mentions?.roles?.length || mentions?.userGroups?.length)),
 );
+const localFile = withRule(
+  record({ file, thumbnail: file, name: fileName, mediaType, width: pixels, height: pixels, durationMs: integer(0) }),
+  'an object with a file',
+  (value) => 'file' in value,
+);
+const enqueueOptions: Check = (value, field) => {
+  if (!isRecord(value)) return sendOptions(value, field);
+  const { files, ...rest } = value;
+  const checked = sendOptions(rest, field) as EnqueueOptions;
+  const queued = array(localFile)(files ?? [], 'files') as unknown[];
+  ensure(queued.length + (checked.attachments?.length ?? 0) <= ATTACHMENTS_MAX, 'files', `at most ${ATTACHMENTS_MAX}, with the attachments`);
+  return { ...checked, files: queued };
+};
 const modifyOptions = optionsWith({ mentions }, {}, [...SEND_KEYS, ...OUTGOING_KEYS]);
 const limit = integer(0, SEQS_MAX);
 const pagingWith = (checks: Checks): Check =>
@@ -271,7 +298,7 @@ export const CLIENT_THROWING: Signatures = {
         }
       : {},
   follow: { ...PLACE, from: optional(position), options },
-  chat: { ...VIEW, options: optional(record({ allowSkip: flag, hideReplies: flag })) },
+  chat: { ...VIEW, options: optional(record({ allowSkip: flag, hideReplies: flag, window: integer(WINDOW_MIN) })) },
   threadView: { ...VIEW, root: target },
   pinsView: VIEW,
   liveReceipts: PLACE,
@@ -310,6 +337,8 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   blocked: { options: readOptions },
   inbox: { options: optionsWith({ from: converted }) },
   send: { ...PLACE, body, options: sendOptions },
+  enqueue: { ...PLACE, body, options: enqueueOptions },
+  flush: { timeoutMs: integer(0, 2 ** 31 - 1) },
   querySend: { ...PLACE, id, options: readOptions },
   modify: { ...MESSAGE, body, options: modifyOptions },
   recall: { ...MESSAGE, options },
@@ -384,6 +413,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   devices: { options: readOptions },
   removeDevice: { name, options },
   signOut: { options },
+  signOutLocally: {},
   reviewNotifications: { shown, options },
   request: ([kind]) => ({
     name: request,

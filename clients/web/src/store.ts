@@ -30,6 +30,10 @@ export interface Outgoing {
   thread?: { epoch: number; seq: number };
   alsoInChannel?: boolean;
   attachments?: Attachment[];
+  /** The contents of the queued attachments and thumbnails, by id: for previews, and for the upload. */
+  blobs?: Map<bigint, Blob>;
+  /** The uploaded share of `blobs`, from 0 to 1; absent once all are uploaded. */
+  progress?: number;
   /** The reason for a refusal. A refused message is not resent until the user retries it. */
   refused?: string;
   /** The code of the refusal. */
@@ -45,6 +49,8 @@ export interface Store {
   outgoing(): Promise<Outgoing[]>;
   put(message: Outgoing): Promise<void>;
   remove(key: bigint): Promise<void>;
+  /** Deletes everything, at sign-out. */
+  erase?(): Promise<void>;
 }
 
 /** An in-memory store, lost when the page closes. */
@@ -57,6 +63,10 @@ export function memoryStore(): Store {
     outgoing: async () => [...all.values()].sort((one, other) => one.order - other.order),
     put: async (message) => void all.set(message.key, message),
     remove: async (key) => void all.delete(key),
+    async erase() {
+      kept.clear();
+      all.clear();
+    },
   };
 }
 
@@ -102,6 +112,8 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
   /** The user whom the outbox and the unsaved writes belong to, if known. */
   let owner: Owner | undefined;
   let connection: Promise<IDBDatabase> | undefined;
+  /** Set until the next client starts, so that late writes of the closed one do not recreate the database. */
+  let isErased = false;
 
   const open = (): Promise<IDBDatabase> =>
     new Promise((resolve, reject) => {
@@ -132,6 +144,7 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
 
   /** Runs an operation, and once more on a new connection if it fails; `undefined` if both attempts do. */
   const attempt = async <T>(operation: (database: IDBDatabase) => Promise<T>, isRetry = false): Promise<T | undefined> => {
+    if (isErased) return undefined;
     connection ??= open();
     const used = connection;
     let database: IDBDatabase | undefined;
@@ -156,8 +169,15 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
     return attempt((database) => save(database, table, key));
   };
 
+  const reset = (erased: boolean): void => {
+    isErased = erased;
+    owner = connection = undefined;
+    for (const all of [unsaved.kept, unsaved.outgoing, outbox]) all.clear();
+  };
+
   return {
     async get(key) {
+      if (isErased && key === USER) reset(false);
       const stored = await attempt(async (database) => {
         const value = await transact<unknown>(database, 'kept', (store) => store.get(key), owner);
         if (key === USER && !unsaved.kept.has(USER)) owner = value as Owner | undefined;
@@ -182,6 +202,15 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
     remove(key) {
       outbox.delete(String(key));
       return write('outgoing', String(key), undefined);
+    },
+    erase() {
+      reset(true);
+      // The deletion closes all connections, and runs before any later request to open the database.
+      return new Promise((resolve, reject) => {
+        const request = indexedDB.deleteDatabase(name);
+        request.onsuccess = () => resolve();
+        request.onerror = () => reject(request.error);
+      });
     },
   };
 }

@@ -31,6 +31,8 @@ const KEPT_BYTES_MAX = 300_000;
 const GAPS_MAX = 40;
 /** Eviction spares this many messages on either side of the focus, and twice as many at the end. That is several screens. */
 const SPARED = 100;
+/** A window has room for what eviction spares. */
+export const WINDOW_MIN = 4 * SPARED;
 /** The most runs of publications that are remembered. A forgotten one is a gap again. */
 const RUNS_MAX = 100;
 
@@ -94,6 +96,21 @@ export class Timeline {
     }
     for (const seq of seqs) if (!this.isLoaded(seq)) this.skips.push({ from: seq, to: seq, skipped: 1 });
     this.skips = this.gaps(head);
+    this.drop((seq) => !this.isLoaded(seq) && !this.indexed.has(seq));
+    return true;
+  }
+
+  /** @internal Unloads all but the newest messages and those around `focus`, `window` in total. It works in steps, so that most changes unload nothing. */
+  trim(window: number, focus: number): boolean {
+    if (this.held.size <= window + SPARED || this.messages.length <= window) return false;
+    const seqs = this.messages.map((one) => one.seq);
+    const [newest, around] = [seqs.length - 2 * SPARED, window - 2 * SPARED];
+    const first = Math.max(0, Math.min(seqs.filter((seq) => seq < focus).length - (around >> 1), newest - around));
+    const [from = 0, after = 0, tail = 0] = [seqs[first], seqs[first + around], seqs[newest]];
+    // The entries that make a stretch current may be among the unloaded ones.
+    this.stretches = this.stretches.map((one) => ({ ...one, since: this.known(one) }));
+    this.stretches = after < tail ? [...this.within(from, after - 1), ...this.within(tail)] : this.within(from);
+    this.runs = this.runs.filter((one) => one.from >= from && (one.to < after || one.from >= tail));
     this.drop((seq) => !this.isLoaded(seq) && !this.indexed.has(seq));
     return true;
   }

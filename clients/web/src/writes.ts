@@ -2,6 +2,7 @@
 import type { CallOptions } from './abort.ts';
 import { isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
+import { describe, type LocalFile } from './files.ts';
 import { type Attachment, type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position, qualitiesOf } from './model.ts';
 import type { Outgoing } from './store.ts';
 import type { Change, Fields, Qualities, Send } from './wire/schema.ts';
@@ -36,6 +37,12 @@ export interface SendOptions extends CallOptions {
   alsoInChannel?: boolean | undefined;
   /** At most 10 results of {@link Client.upload} for this channel. The body is their caption, and may be empty. */
   attachments?: readonly Attachment[] | undefined;
+}
+
+/** The options of {@link Client.enqueue}. */
+export interface EnqueueOptions extends SendOptions {
+  /** Files that the outbox uploads. They follow `attachments`, and count towards their limit. */
+  files?: readonly LocalFile[] | undefined;
 }
 
 /** The options of an edit. */
@@ -73,9 +80,20 @@ const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => (
 });
 
 /** A new pending message, from checked arguments. */
-export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
+export function outgoing(place: Place, body: Body, options: EnqueueOptions): Outgoing {
   const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion, pushText = '', silent = false } = options;
-  const { thread, alsoInChannel = false, attachments = [] } = options;
+  const { thread, alsoInChannel = false, attachments: uploaded = [], files = [] } = options;
+  const blobs = new Map<bigint, Blob>();
+  const queued = files.map(({ file, thumbnail, ...facts }) => {
+    const attachment: Attachment = { ...facts, ...describe(file, facts) };
+    blobs.set(attachment.id, file);
+    if (thumbnail) {
+      attachment.thumbnail = randomId();
+      blobs.set(attachment.thumbnail, thumbnail);
+    }
+    return attachment;
+  });
+  const attachments = [...uploaded, ...queued];
   const { users, ...groupMentions } = mentionsOf(options.mentions);
   return {
     ...place,
@@ -93,7 +111,8 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     pushText,
     silent,
     ...(thread && { thread, alsoInChannel, uncounted: uncounted || !alsoInChannel }),
-    ...(attachments.length > 0 && { attachments: [...attachments] }),
+    ...(attachments.length > 0 && { attachments }),
+    ...(blobs.size > 0 && { blobs, progress: 0 }),
     ...(id !== undefined && { id: BigInt(id) }),
     ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
   };

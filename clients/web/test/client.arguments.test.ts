@@ -96,7 +96,9 @@ test('an unknown option is named, with the known ones', LIMIT, async (t) => {
   const client = connect();
   t.after(() => client.close());
   await assert.rejects(client.createChannel('town', 'a', wrong({ private: true })), { message: 'options must be without private: the known keys are signal' });
-  assert.throws(() => client.chat('town', 'a', wrong({ allow_skip: false })), { message: /without allow_skip: the known keys are allowSkip, hideReplies$/ });
+  assert.throws(() => client.chat('town', 'a', wrong({ allow_skip: false })), {
+    message: /without allow_skip: the known keys are allowSkip, hideReplies, window$/,
+  });
   assert.throws(() => connect({ storage: 'chat' } as object), { code: 'invalid_field', message: /without storage: .*storeName/ });
   assert.throws(() => client.on(wrong('message'), () => {}), { code: 'invalid_field', message: /^name must be one of state, / });
 });

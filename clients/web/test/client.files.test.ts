@@ -8,15 +8,16 @@ import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { withoutLocation } from '../page/src/content/metadata.ts';
-import { memoryStore } from '../src/index.ts';
-import { connect, edge, message } from './edge.ts';
+import { codeNumber } from '../src/errors.ts';
+import { type Client, memoryStore, text } from '../src/index.ts';
+import { connect, edge, message, until } from './edge.ts';
 
 const DATA = randomBytes(300_000);
 const AT = { epoch: 1, seq: 1 };
 
 /** The store answers with `statuses` in turn. It cuts off the download of file 2, and never ends that of file 3. */
 async function town(t: TestContext, statuses: number[], capabilities = [129, 131], store = memoryStore()) {
-  const state = { object: undefined as Buffer | undefined, entry: message(1, '') };
+  const state = { object: undefined as Buffer | undefined, entry: message(1, ''), sent: [] as string[], refusal: 0 };
   const server = createServer(async (request, response) => {
     const body = await buffer(request);
     const status = statuses.shift() ?? 200;
@@ -29,10 +30,12 @@ async function town(t: TestContext, statuses: number[], capabilities = [129, 131
   t.after(() => server.close().closeAllConnections());
   const urlOf = (id: bigint): string => `http://127.0.0.1:${(server.address() as AddressInfo).port}/${id}`;
   edge(({ name, fields }, say) => {
+    if (name === 'PrepareUpload' && state.refusal) return say('Error', { request: fields.request, code: state.refusal, class: 'Fatal' });
     if (name === 'PrepareUpload') say('Upload', { ...fields, stored: Boolean(state.object), url: urlOf(1n), headers: [{ name: 'if-none-match', value: '*' }] });
     if (name === 'ReadFiles') say('Files', { ...fields, files: [1n, 2n, 3n].map((id) => ({ id, url: urlOf(id) })) });
     if (name === 'History') say('Page', { request: fields.request, epoch: 1, entries: [state.entry] });
     if (name !== 'Send') return;
+    state.sent.push(text(fields.body));
     state.entry.attachments = fields.attachments ?? [];
     say('Ack', { request: fields.request, ...AT });
   }, capabilities);
@@ -76,6 +79,47 @@ test('neither an older edge nor an older tab sends a message without its files',
   const { client } = await town(t, [], [117], store);
   await assert.rejects(client.send('town', 'a', '', { attachments: [{ id: 1n, name: 'a', mediaType: 'a/b', size: 1 }] }), { code: 'not_supported' });
   assert.ok(put.mock.calls[0]?.arguments[0].refused);
+});
+
+const PHOTO = { files: [{ file: new File([DATA], 'cat.jpg', { type: 'image/jpeg' }), width: 4 }] };
+const outboxIs = (client: Client, is: () => unknown): Promise<void> => until((listener) => client.on('outgoing', listener), is);
+
+test('a file that was queued offline is uploaded by the next client, and sent once and in order', async (t) => {
+  const store = memoryStore();
+  const offline = connect({ store, token: () => new Promise(() => {}) });
+  await assert.rejects(offline.enqueue('town', 'a', '', { files: [{ file: new Blob([]) }] }), { code: 'invalid_field' });
+  await offline.enqueue('town', 'a', 'photo', PHOTO);
+  await offline.enqueue('town', 'a', 'text');
+  assert.equal(await offline.flush(0), 2);
+  offline.close();
+  const { client, state } = await town(t, [], undefined, store);
+  const attached: unknown[] = [];
+  client.on('outgoing', () => attached.push(...(state.entry.attachments ?? []).map(({ name, width }) => `${name} ${width}`)));
+  assert.equal(await client.flush(60_000), 0);
+  assert.deepEqual([state.sent, state.object, attached[0], await store.outgoing()], [['photo', 'text'], DATA, 'cat.jpg 4', []]);
+});
+
+test('a text overtakes a failing upload after a bounded wait, and the upload goes on until it is cancelled', async (t) => {
+  const { client, state } = await town(t, Array(100).fill(503));
+  const { after } = client.host;
+  await client.opened();
+  // Ends the wait for the upload at once.
+  t.mock.method(client.host, 'after', (ms: number, call: () => void) => after(ms === 10_000 ? 0 : ms, call));
+  const key = await client.enqueue('town', 'a', 'photo', PHOTO);
+  await client.send('town', 'a', 'text');
+  assert.deepEqual([state.sent, await client.flush(0)], [['text'], 1]);
+  assert.deepEqual([await client.outbox.cancel(key), client.outbox.all, await client.store.outgoing()], [true, [], []]);
+});
+
+test('a message whose upload is refused stays in the outbox with its file, and can be retried', async (t) => {
+  const { client, state } = await town(t, []);
+  state.refusal = codeNumber('muted');
+  const key = await client.enqueue('town', 'a', 'photo', PHOTO);
+  assert.deepEqual([await client.flush(60_000), client.outbox.all[0]?.code], [0, 'muted']);
+  state.refusal = 0;
+  await client.outbox.again(key);
+  await outboxIs(client, () => client.outbox.all.length === 0);
+  assert.deepEqual([state.sent, state.object], [['photo'], DATA]);
 });
 
 test('the web app removes the metadata of PNG and WebP, except the orientation', async () => {

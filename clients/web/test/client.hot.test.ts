@@ -355,3 +355,26 @@ test('online reads any number of users, and takes other states for unknown', asy
   assert.deepEqual([states.length, states.slice(0, 4), states.at(-1)], [102, ['unknown', 'online', 'offline', 'unknown'], 'online']);
   await assert.rejects(client.online('g', 'bob' as never), { code: 'invalid_field' });
 });
+
+test('a window bounds the messages, keeps the focus and the end, and leaves gaps that load again', async (t) => {
+  const hot = new Hot(t, 50);
+  const chat = await hot.chat({ window: 400 });
+  const deliver = async (pages: number): Promise<void> => {
+    for (let page = 0; page < pages; page += 1) {
+      hot.append(100);
+      hot.notice(100);
+      await hot.settle();
+      assert.ok(chat.messages.length <= 500);
+    }
+  };
+  chat.channel.focus = 10;
+  await deliver(10);
+  hot.edit(10, 'near the focus');
+  hot.edit(500, 'unloaded');
+  hot.notice(2);
+  await deliver(3);
+  assert.deepEqual([textAt(chat, 10), textAt(chat, 500), chat.messages.at(-1)?.seq], ['near the focus', undefined, 1_352]);
+  assert.deepEqual([chat.gaps.map((gap) => gap.from), chat.channel.timeline.stale(1_352)], [[201], []]);
+  for (let before = 900; before > 500; before -= 60) await chat.channel.older(before);
+  assert.deepEqual([textAt(chat, 500), textAt(chat, 10), chat.messages.length <= 500], ['unloaded', undefined, true]);
+});

@@ -205,14 +205,16 @@ test('the default name outside a page cannot be registered', async (t) => {
   assert.deepEqual([scene.writes.length, scene.last('RegisterDevice').name], [1, 'phone']);
 });
 
-test('sign-out closes the client only once the device is removed', async (t) => {
+test('sign-out closes the client and erases its store only once the device is removed', async (t) => {
   const scene = new Scene(t);
   scene.refusal = 303;
   await assert.rejects(notifier(scene.client).signOut(), { code: 'forbidden' });
   assert.equal(scene.client.state.is, 'open');
+  assert.ok(await scene.client.store.get('user'));
   scene.refusal = 0;
   await notifier(scene.client).signOut();
   assert.deepEqual([scene.last('RemoveDevice').name, scene.client.state.is], ['laptop', 'closed']);
+  assert.equal(await scene.client.store.get('user'), undefined);
 });
 
 test('an older edge gets no activity, refuses settings, and lets the user sign out', async (t) => {

@@ -117,6 +117,32 @@ test("a group's headings share a request and a notice", async (t) => {
   await assert.rejects(client.setChannelProfile('town', '', { title: 'not for the group' }), { code: 'invalid_field' });
 });
 
+test('stored profiles answer an offline start, are announced once online, and leave the store when they change', async (t) => {
+  const [state, store] = [directory(), memoryStore()];
+  const first = open(t, { store });
+  await first.profiles(['ann', 'bob', 'nobody']);
+  await first.channelProfile('town', 'a');
+  const notices = first.profileChanges();
+  state.say('ProfilesChanged', { users: ['bob'] });
+  await notices.next();
+  await first.profile('cyd');
+  first.close();
+
+  let goOnline = (_: string): void => {};
+  const token = new Promise<string>((resolve) => {
+    goOnline = resolve;
+  });
+  const client = open(t, { store, token: () => token });
+  const changes = client.profileChanges();
+  const { after } = client.host;
+  t.mock.method(client.host, 'after', (ms: number, call: () => void) => after(ms === 2_000 && client.state.is !== 'open' ? 0 : ms, call));
+  assert.deepEqual([await nameOf(client, 'ann'), await nameOf(client, 'nobody'), (await client.channelProfile('town', 'a')).title], ['1', undefined, 'a 2']);
+  assert.deepEqual([...(await client.profiles(['ann', 'bob'])).keys()], ['ann']);
+  goOnline('token');
+  assert.ok((await changes.next()).value.all);
+  assert.notEqual(await nameOf(client, 'ann'), '1');
+});
+
 test('an older edge gets no request that it would never answer', async (t) => {
   const seen = new Set<string>();
   edge(({ name, fields }, say) => {

@@ -177,6 +177,43 @@ async function keepsOwner(first: 'previous' | 'next'): Promise<void> {
   assert.deepEqual(await logOf(setup), first === 'previous' ? ['sent'] : ['sent', 'own']);
 }
 
+async function keepsQueuedFile(): Promise<void> {
+  const setup = await newGroup();
+  const page = await device({ ...setup, addresses: OFFLINE });
+  await page.evaluate(() => sdk.client.enqueue(sdk.channel.group, 'a', 'notes', { files: [{ file: new File(['Chapter 1'], 'notes.txt') }] }).then(String));
+  await page.reload();
+  await start(page, setup);
+  const received = await page.evaluate(async (ms) => {
+    const { client, channel } = sdk;
+    await client.flush(ms);
+    const { entries } = await client.history(channel.group, 'a');
+    const files = entries.flatMap(
+      ({ position, annotations }) => annotations?.attachments?.map(({ id }) => client.download(channel.group, 'a', position, id)) ?? [],
+    );
+    return Promise.all(files.map(async (file) => new Response(await file).text()));
+  }, WAIT_MS);
+  assert.deepEqual([received, await logOf(setup)], [['Chapter 1'], ['notes']]);
+}
+
+async function erasesAtSignOut(): Promise<void> {
+  const offline = { ...(await newGroup()), addresses: OFFLINE };
+  const page = await device(offline);
+  await enqueue(page, ['unsent'], 1);
+  const other = await start(await newTab(page.browserContext()), offline);
+  await page.evaluate(() => sdk.client.signOutLocally());
+  await until(other, () => sdk.client.state.is === 'closed');
+  for (const tab of [page, other]) await tab.evaluate(() => sdk.client.store.set('late', 1));
+  await page.waitForFunction(async () => (await indexedDB.databases()).length === 0, { polling: 50 });
+  // The next client can use the same store.
+  const stored = await page.evaluate(async () => {
+    const { store } = sdk.client;
+    await store.get('user');
+    await store.set('next', 1);
+    return [await store.outgoing(), (await store.get('late')) ?? null, (await indexedDB.databases()).length];
+  });
+  assert.deepEqual(stored, [[], null, 1]);
+}
+
 async function survivesMissingWorker(): Promise<void> {
   const page = await device({ ...(await newGroup()), worker: '/missing.js' });
   assert.ok('stored' in (await page.evaluate(() => sdk.channel.send('hello'))));
@@ -323,5 +360,7 @@ describe('the SDK against a cluster', { concurrency: 6, timeout: 4 * WAIT_MS }, 
   for (const first of ['previous', 'next'] as const) {
     test(`no message changes its sender when the ${first} user recreates a deleted IndexedDB`, () => keepsOwner(first));
   }
+  test('a file that was queued offline survives a reload', keepsQueuedFile);
+  test('a sign-out erases the IndexedDB, and no tab recreates it', erasesAtSignOut);
   test('a missing worker is reported, and the client works without it', survivesMissingWorker);
 });

@@ -55,7 +55,7 @@ export class Notifier {
     await this.removeDevice(this.client.device, options).catch((error?: ThrongError) => {
       if (error?.code !== 'not_supported') throw error;
     });
-    this.client.close();
+    await this.client.signOutLocally().catch((error: Error) => this.client.warn(`the store was not erased: ${error.message}`));
   }
 
   private async setLevel(target: Fields<SetNotifications>, level: () => Fields<SetNotifications>, options?: CallOptions): Promise<void> {

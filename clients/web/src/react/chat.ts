@@ -10,7 +10,7 @@ const NO_MESSAGES: ChatOptions = { hideReplies: true };
 export function useChat(group: string, channelName: string, options?: ChatOptions): ChatSnapshot {
   const client = useClient();
   const channel = client.channel(group, channelName);
-  return useStore(() => chatStore(client, channel, options), [channel, options?.allowSkip, options?.hideReplies]);
+  return useStore(() => chatStore(client, channel, options), [channel, options?.allowSkip, options?.hideReplies, options?.window]);
 }
 
 /** The other users who are typing, earliest first. It opens the channel like {@link useChat}, because only subscribers receive signals. */

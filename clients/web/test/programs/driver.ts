@@ -20,6 +20,7 @@ import {
   type Stream,
   type Subscription,
   ThrongError,
+  text,
 } from '../../src/node.ts';
 import type { Day, NotificationSettings, Scope, Setting } from '../../src/notifications/index.ts';
 import { parsePush } from '../../src/push/index.ts';
@@ -91,6 +92,7 @@ interface Request {
   width: number;
   file: string;
   cancel?: boolean;
+  timeout_ms: number;
   query?: string;
   channels?: string[];
   sender?: string;
@@ -241,6 +243,15 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   },
   upload: transfer,
   download: transfer,
+  enqueue: async (r) => String(await client.enqueue(r.group, r.channel, r.text)),
+  outbox: () =>
+    client.outbox.all.map(({ key, group, channel, body, refused, code = null }) => ({
+      ...{ id: String(key), group, channel, text: text(body), code },
+      status: refused ? 'failed' : 'waiting',
+    })),
+  retry_send: (r) => client.outbox.again(BigInt(r.id)),
+  cancel_send: async (r) => ((await client.outbox.cancel(BigInt(r.id))) ? 'cancelled' : 'not_found'),
+  flush: (r) => client.flush(r.timeout_ms),
   query_send: (r) => client.querySend(r.group, r.channel, r.id),
   modify: async (r) => void (await client.modify(r.group, r.channel, r.target, r.text, { mentions: mentionsOf(r) })),
   recall: async (r) => void (await client.recall(r.group, r.channel, r.target)),
@@ -374,6 +385,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   remove_device: (r) => client.removeDevice(r.name),
   set_active: (r) => client.setActive(r.active),
   sign_out: () => client.signOut(),
+  sign_out_locally: () => client.signOutLocally(),
   open_direct: (r) => client.openDirect(r.user),
   block: (r) => client.block(r.user),
   unblock: (r) => client.unblock(r.user),

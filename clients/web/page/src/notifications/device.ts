@@ -29,7 +29,9 @@ async function stopPushes(): Promise<void> {
 }
 
 export async function signOut(client: Client): Promise<void> {
-  await Promise.allSettled([stopPushes(), client.signOut({ signal: AbortSignal.timeout(SIGN_OUT_WITHIN_MS) })]);
+  // Not `client.signOut`, which would erase the unsent messages that the app keeps for the next sign-in.
+  const removed = client.removeDevice(client.device, { signal: AbortSignal.timeout(SIGN_OUT_WITHIN_MS) });
+  await Promise.allSettled([stopPushes(), removed.then(() => client.close())]);
   endSessionInAllWindows();
 }
 
