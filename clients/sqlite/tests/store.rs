@@ -1,5 +1,8 @@
 //! The SQLite store across restarts, including a randomized comparison with an in-memory timeline.
 
+#[path = "store/lifecycle.rs"]
+mod lifecycle;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
