@@ -1,7 +1,10 @@
 //! The profile cache: batching, invalidation and cancellation. The clock is paused, so request counts are exact.
 
+use std::collections::HashMap;
+use std::sync::Mutex;
+
 use futures_util::future::{FutureExt, join_all};
-use throng_client::{HeadingUpdate, MemberQuery, ProfileUpdate};
+use throng_client::{HeadingUpdate, MemberQuery, Place, ProfileUpdate, StoreError, Stored};
 use throng_protocol::message::ProfilesChanged;
 use tokio::time::sleep;
 
@@ -213,4 +216,140 @@ async fn an_older_edge_fails_members_and_profiles_at_once_and_serves_the_rest() 
         assert!(error.text.contains("older release"), "{error}");
     }
     client.send(&group, &channel, "hello").await.unwrap();
+}
+
+/// A store of profiles only.
+#[derive(Debug, Default)]
+struct ProfileStore(Mutex<HashMap<String, Option<String>>>);
+
+impl LocalStore for ProfileStore {
+    fn load(&self) -> Result<Stored, StoreError> {
+        Ok(Stored::default())
+    }
+
+    fn save_send(&self, _: &StoredSend) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn remove_send(&self, _: &GroupId, _: &ChannelId, _: ClientMessageId) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn save_position(&self, _: &Place) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn keeps_entries(&self) -> bool {
+        true
+    }
+
+    fn save_profiles(&self, profiles: Vec<(String, Option<String>)>) -> Result<(), StoreError> {
+        self.0.lock().unwrap().extend(profiles);
+        Ok(())
+    }
+
+    fn load_profiles(&self, keys: &[String]) -> Result<Vec<Option<String>>, StoreError> {
+        let all = self.0.lock().unwrap();
+        Ok(keys.iter().map(|key| all.get(key).cloned().flatten()).collect())
+    }
+
+    fn erase(&self) -> Result<(), StoreError> {
+        self.0.lock().unwrap().clear();
+        Ok(())
+    }
+}
+
+/// A client without a session, on the store of an earlier one that has read Ann, Bob (who has no profile) and a channel. The cluster
+/// has lost all names since.
+async fn restart_offline() -> (Arc<World>, Client) {
+    let (worlds, (group, channel)) = ([World::new(), World::new()], names());
+    let store = Arc::new(ProfileStore::default());
+    let start = |world: &Arc<World>| {
+        world.has_capabilities.store(true, Ordering::SeqCst);
+        let net = Net::new(world);
+        let mut config = client_of(&net, &[&net.edge("edge", 100).0], 1);
+        config.store = store.clone();
+        Client::start(config).unwrap()
+    };
+    let [before, now] = worlds;
+    before.set_name("ann", "Ann");
+    before.set_name("channel", "Hall");
+    let first = start(&before);
+    first.profiles(&[user("ann"), user("bob")]).await.unwrap();
+    first.channel_profile(&group, &channel).await.unwrap();
+    first.close().await;
+    let client = start(&now);
+    client.background().await;
+    (now, client)
+}
+
+fn stored_name(client: &Client, name: &str) -> Option<String> {
+    let profile = client.stored_profile(&user(name)).unwrap();
+    profile.map(|profile| profile.display_name)
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_profiles_serve_an_offline_start_and_are_refreshed_once_online() {
+    let ((world, client), (group, channel)) = (restart_offline().await, names());
+    let (started, mut changes) = (tokio::time::Instant::now(), client.profile_changes());
+    assert_eq!(display_name(&client, "ann").await.unwrap(), "Ann");
+    assert_eq!(display_name(&client, "bob").await, None);
+    assert_eq!(
+        client.channel_profile(&group, &channel).await.unwrap().title,
+        "Hall"
+    );
+    assert_eq!(started.elapsed(), Duration::ZERO);
+    // A user who is not stored delays the others only briefly, and alone is not reported as having no profile.
+    assert_eq!(
+        client.profiles(&[user("ann"), user("cyd")]).await.unwrap().len(),
+        1
+    );
+    assert_eq!(
+        client.profile(&user("cyd")).await.unwrap_err().code_name(),
+        "timeout"
+    );
+
+    world.set_name("ann", "Anna");
+    world.set_name("cyd", "Cyd");
+    world.set_name("channel", "Lobby");
+    client.foreground().await.unwrap();
+    let change = changes.recv().await.unwrap();
+    assert_eq!(change.users, ["ann", "bob", "cyd"].map(user));
+    assert_eq!(change.groups, std::slice::from_ref(&group));
+    assert_eq!(
+        ["ann", "cyd"].map(|name| stored_name(&client, name).unwrap()),
+        ["Anna", "Cyd"]
+    );
+    assert_eq!(
+        client.channel_profile(&group, &channel).await.unwrap().title,
+        "Lobby"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_profile_of_an_erased_user_leaves_the_store_without_another_lookup() {
+    let (world, client) = restart_offline().await;
+    client.foreground().await.unwrap();
+    client.opened().await.unwrap();
+    client.profile(&user("bob")).await.unwrap();
+    assert_eq!(stored_name(&client, "ann").unwrap(), "Ann");
+    notify(&world, vec![user("ann")], Vec::new());
+    sleep(ROUND_TRIP * 3).await;
+    assert_eq!(stored_name(&client, "ann"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sign_out_erases_the_store_and_a_local_one_needs_no_network() {
+    let (_world, client) = restart_offline().await;
+    client.sign_out().await.unwrap_err();
+    assert!(stored_name(&client, "ann").is_some());
+    client.sign_out_locally().await.unwrap();
+    assert_eq!(*client.state().borrow(), State::Closed(CloseReason::Local));
+    assert_eq!(stored_name(&client, "ann"), None);
+
+    let (world, client) = restart_offline().await;
+    world.has_capabilities.store(false, Ordering::SeqCst);
+    client.foreground().await.unwrap();
+    client.sign_out().await.unwrap();
+    assert_eq!(stored_name(&client, "ann"), None);
 }
