@@ -11,3 +11,4 @@ mod scenario;
 mod stage;
 mod swift;
 mod typescript;
+mod views;

@@ -50,7 +50,16 @@ const CONFINED: &[(&str, &[&str])] = &[
         "rusqlite",
         &["throng-client-sqlite", "throng-search-engines", "throng-ctl"],
     ),
-    ("uniffi", &["throng-ffi", "throng-bindgen", "throng-features"]),
+    // throng-sdk-tests measures the bytes of a lowered value.
+    (
+        "uniffi",
+        &[
+            "throng-ffi",
+            "throng-bindgen",
+            "throng-features",
+            "throng-sdk-tests",
+        ],
+    ),
     ("foyer", &["throng-gateway"]),
     ("aho-corasick", &["throng-core"]),
     ("jiff", &["throng-core", "throng-server-api"]),
