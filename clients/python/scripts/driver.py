@@ -3,8 +3,10 @@
 import asyncio
 import inspect
 import json
+import logging
 import os
 import sys
+import threading
 from collections.abc import AsyncIterable, Callable
 from contextlib import suppress
 from dataclasses import asdict, is_dataclass, replace
@@ -28,6 +30,7 @@ KINDS = {
     Kind.EXPANDED: "expand",
 }
 GONE = {None: None, Gone.RECALLED: "recalled", Gone.DELETED: "deleted"}
+OUTPUT = threading.Lock()
 
 
 def time(ms: int) -> datetime:
@@ -82,6 +85,10 @@ def arguments(op: str, request: dict[str, Any]) -> dict[str, Any]:
     return parsed
 
 
+def attachments(message: Entry | throng.PendingMessage) -> list[dict[str, Any]]:
+    return [asdict(one) | {"id": str(one.id)} for one in message.attachments]
+
+
 def encode_entry(entry: Entry) -> dict[str, Any]:
     same = ("sender", "text", "target", "version", "content_type", "mentions", "targets", "uncounted", "low_priority")
     return {name: getattr(entry, name) for name in same} | {
@@ -99,7 +106,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "thread_root": entry.thread_root and entry.thread_root.seq,
         "replies": entry.replies and {"count": entry.replies.count, "last": entry.replies.last},
         "pinned_ms": millis(entry.pinned_at),
-        "attachments": [asdict(one) | {"id": str(one.id)} for one in entry.attachments],
+        "attachments": attachments(entry),
     }
 
 
@@ -149,6 +156,14 @@ def encode(value: Any) -> Any:
             return {name: getattr(value, name) for name in ("scope", "kind", "group", "channel")} | expiry
         case throng.State():
             return value.status.value
+        case throng.PendingMessage():
+            files = {"attachments": attachments(value), "paths": [str(path) for path in value.local_paths.values()]}
+            own = {"id": str(value.id), "status": value.status.value, "code": value.error and value.error.code}
+            return {name: getattr(value, name) for name in ("group", "channel", "text")} | own | files
+        case throng.ChatItem(key, NotLoaded()):
+            return {"key": key, "gap": True}
+        case throng.ChatItem(key, content):
+            return {"key": key, "entry" if isinstance(content, Entry) else "pending": content}
     return encode_setting(value)
 
 
@@ -175,7 +190,14 @@ def encode_setting(value: Any) -> Any:
 
 
 def emit(**line: Any) -> None:
-    print(json.dumps(line, default=encode), flush=True)
+    with OUTPUT:
+        print(json.dumps(line, default=encode), flush=True)
+
+
+class FailingLogHandler(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        emit(event="log", level=record.levelname.lower(), message=record.getMessage())
+        raise RuntimeError("a handler's failure must not stop the logs")
 
 
 def signal_event(signal: throng.Signal) -> None:
@@ -242,6 +264,29 @@ class Driver:
         await asyncio.sleep(0)  # lets the task start
         sending.cancel()
         await asyncio.wait([sending])
+
+    async def enqueue(self, path: str = "", media_type: str = "", width: int = 0, **message: Any) -> str:
+        files = [throng.LocalFile(path, media_type, width=width)] if path else []
+        return str(await self.client.enqueue(files=files, **message))
+
+    async def outbox(self) -> list[throng.PendingMessage]:
+        return await anext(self.client.outbox())
+
+    async def retry_send(self, id: str) -> bool:
+        return await self.client.retry_send(int(id))
+
+    async def cancel_send(self, id: str) -> str:
+        return (await self.client.cancel_send(int(id))).value
+
+    async def flush(self, timeout_ms: int) -> int:
+        return await self.client.flush(timedelta(milliseconds=timeout_ms))
+
+    async def store_damage(self) -> str | None:
+        return self.client.store_damage
+
+    async def open_chat(self, group: str, channel: str) -> None:
+        chat = await self.client.open_chat(group, channel)
+        self.follow(chat.items(), lambda items: emit(event="items", items=items))
 
     async def signal(self, group: str, channel: str | None = None, **options: Any) -> None:
         await self.client.signal(group, channel, **options)
@@ -352,7 +397,13 @@ def emit_error(error: Error) -> None:
 
 async def main(cluster: dict[str, Any], user: str, token: str) -> None:
     ca = None if os.environ.get("THRONG_SYSTEM_CA") == "1" else cluster["ca_cert"]
-    client = Client(cluster["edges"], ca, token, user=user, device=user)
+    options: dict[str, Any] = {}
+    if store := os.environ.get("THRONG_PHONE"):
+        logging.getLogger("throng").addHandler(FailingLogHandler())
+        throng.enable_logging(logging.DEBUG)
+        ca = await asyncio.to_thread(Path(cluster["ca_cert"]).read_bytes)
+        options = {"store": store, "in_background": True, "read_only": os.environ.get("THRONG_READ_ONLY") == "1"}
+    client = Client(cluster["edges"], ca, token, user=user, device=user, **options)
     await client.connect()
     async with asyncio.TaskGroup() as tasks:
         driver = Driver(client, tasks)

@@ -2,15 +2,20 @@
 
 import asyncio
 import gc
+import logging
 import multiprocessing
 import os
 import signal
 import sys
+import threading
 
-from throng import Client, Error
+from throng import Client, Error, enable_logging
 
 edge, ca, token, folder = sys.argv[1:]
 signal.alarm(120)
+logged = threading.Event()
+logging.getLogger("throng").addFilter(lambda _: logged.set())
+enable_logging(logging.DEBUG)
 
 
 def client(store):
@@ -36,7 +41,8 @@ async def begin():
 
 
 async def work(name):
-    global parent, closed, entries, chat
+    global parent, closed, entries, chat, logged
+    logged = threading.Event()
     await refused(parent.send("forks", "general", "inherited"), "parent process")
     await refused(anext(aiter(entries)), "parent process")
     await refused(anext(aiter(chat)), "parent process")
@@ -48,6 +54,7 @@ async def work(name):
     gc.collect()
     async with client(f"{name}.db") as own:
         await own.send("forks", "general", name)
+    logged.wait()
 
 
 def child(name):

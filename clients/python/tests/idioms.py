@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import os
 import re
 import sys
 import time
@@ -9,10 +10,26 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import NoneType, UnionType
 from typing import Any, TypeVar, Union, cast, get_args, get_origin
 
-from throng import Client, Error, Gone, Kind, Mentions, NotLoaded, Place, QuietHours, Quote, Status
+from throng import (
+    Client,
+    Entry,
+    Error,
+    Gone,
+    Kind,
+    LocalFile,
+    Mentions,
+    NotLoaded,
+    PendingMessage,
+    Place,
+    QuietHours,
+    Quote,
+    Status,
+)
 
 T = TypeVar("T")
 
@@ -50,6 +67,45 @@ async def streams_survive_cancellation_and_end_when_closed(ann: Client, bob: Cli
         while (await anext(audiences)).viewers != 1:
             pass
     assert [audience async for audience in audiences] == []
+
+
+async def opening_leaves_the_event_loop_free(folder: Path) -> None:
+    # Reading this CA blocks until the event loop has run on.
+    os.mkfifo(pipe := folder / "ca.pem")
+    client = Client([edge], pipe, ann_token)
+    connecting = asyncio.create_task(client.connect())
+    await asyncio.sleep(0)
+    await asyncio.to_thread(lambda: pipe.write_bytes(Path(ca).read_bytes()))
+    await connecting
+    await client.close()
+    # A call may still follow a `connect` that has only begun.
+    client = Client([edge], ca, ann_token)
+    assert "idioms" in (await asyncio.gather(client.connect(), client.groups()))[1]
+    await client.close()
+
+
+async def a_pending_row_keeps_its_key_and_leaves_no_task(folder: Path) -> None:
+    tasks, at = asyncio.all_tasks(), ("idioms", "photos")
+    (photo := folder / "cat.jpg").write_bytes(b"cat")
+    async with Client([edge], ca, ann_token, store=folder / "ann.db", user="ann") as ann:
+        assert asyncio.all_tasks() == tasks
+        await ann.create_channel(*at)
+        await asyncio.gather(*(ann.send(*at, str(number)) for number in range(20)))
+        await ann.background()
+        with await ann.open_chat(*at, window=8) as chat:
+            await anext(views := chat.items())
+            await cancel_wait(views)
+            id = await ann.enqueue(*at, "", files=[LocalFile(photo, "image/jpeg", thumbnail=LocalFile(photo, "a/b"))])
+            while not (items := await anext(views)) or not isinstance(pending := items[-1].content, PendingMessage):
+                pass
+            assert [path.stat().st_size for path in pending.local_paths.values()] == [3, 3]
+            key = items[-1].key
+            await ann.foreground()
+            while not (isinstance(entry := (items := await anext(views))[-1].content, Entry) and entry.id == id):
+                pass
+            assert items[-1].key == key and entry.attachments == pending.attachments
+            assert sum(isinstance(item.content, Entry) for item in items) <= 8
+    assert asyncio.all_tasks() == tasks
 
 
 async def times_and_kinds_have_types(ann: Client, bob: Client) -> None:
@@ -104,6 +160,7 @@ async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
         (TypeError, "`after`.*entry.place", lambda: ann.subscribe(*at, after=1)),
         (TypeError, "`users`.*list of names", lambda: ann.online("idioms", "bob")),
         (TypeError, "`after`.*place.seq", lambda: ann.history(*at, after=head)),
+        (TypeError, r"`files\[0\]`.*LocalFile\(", lambda: ann.enqueue(*at, "x", files=["cat.jpg"])),
         (TypeError, "`body`.*str or bytes", lambda: ann.send(*at, 5)),
         (TypeError, "`token`.*str.*not bytes", lambda: unchecked([edge], ca, ann_token.encode())),
         (TypeError, "`token`.*return a str", lambda: unchecked([edge], ca, lambda: None).connect()),
@@ -166,6 +223,9 @@ async def main() -> None:
         await ann.create_channel("idioms", "general")
         await bob.join("idioms")
         await streams_survive_cancellation_and_end_when_closed(ann, bob)
+        with TemporaryDirectory() as folder:
+            await opening_leaves_the_event_loop_free(Path(folder))
+            await a_pending_row_keeps_its_key_and_leaves_no_task(Path(folder))
         await times_and_kinds_have_types(ann, bob)
         await bad_arguments_are_refused(ann)
         await errors_name_the_argument_and_the_remedy(ann)

@@ -9,6 +9,8 @@ from ._errors import Error
 from ._files import FileMethods, FileUrls, UploadUrl
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxCursor, InboxEnded, InboxEntry, InboxEvent, InboxGone
+from ._lifecycle import LifecycleMethods
+from ._logs import enable_logging
 from ._messages import (
     Ack,
     Attachment,
@@ -47,6 +49,8 @@ from ._notifications import (
     PushedMessage,
     QuietHours,
 )
+from ._outbox import OutboxMethods
+from ._pending import CancelOutcome, ChatItem, ChatSplice, LocalFile, PendingMessage, SendStatus
 from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
 from ._reactions import ReactionMethods
@@ -63,8 +67,11 @@ __all__ = [
     "Audience",
     "BannedUser",
     "BlockVersions",
+    "CancelOutcome",
     "ChannelUnread",
     "Chat",
+    "ChatItem",
+    "ChatSplice",
     "EffectiveLevel",
     "Entries",
     "Entry",
@@ -87,8 +94,10 @@ __all__ = [
     "IndexedPage",
     "Kind",
     "LastMessage",
+    "LifecycleMethods",
     "Listed",
     "ListedDevice",
+    "LocalFile",
     "Member",
     "MemberPage",
     "Mention",
@@ -101,7 +110,9 @@ __all__ = [
     "NotifyLevel",
     "NotifySetting",
     "OnlineState",
+    "OutboxMethods",
     "Page",
+    "PendingMessage",
     "Place",
     "Profile",
     "ProfileChange",
@@ -120,6 +131,7 @@ __all__ = [
     "SearchHit",
     "SearchMethods",
     "SearchPage",
+    "SendStatus",
     "ShownReaction",
     "Signal",
     "Skip",
@@ -133,4 +145,5 @@ __all__ = [
     "Transport",
     "Unsent",
     "UploadUrl",
+    "enable_logging",
 ]

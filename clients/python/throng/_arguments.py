@@ -11,6 +11,7 @@ from ._convert import ffi
 from ._messages import Attachment, Mentions, NotLoaded, Place, Quote
 from ._moderation import ReportReason
 from ._notifications import NotifyLevel, PushedMessage, QuietHours
+from ._pending import LocalFile
 from ._time import MILLISECOND, to_millis
 
 T = TypeVar("T")
@@ -190,6 +191,40 @@ def native_attachment(name: str, of: Attachment) -> _native.Attachment:
         is_absent = key == "thumbnail" and of.thumbnail is None
         fields[key] = None if is_absent else native_number(f"{name}.{key}", vars(of)[key], bits=bits)
     return _native.Attachment(**fields)
+
+
+def native_outgoing(given: Mapping[str, Any]) -> _native.Outgoing:
+    """Takes the arguments of `send` or `enqueue`, by name."""
+    plain: dict[str, Any] = {name: native_text(name, given[name]) for name in ("content_type", "push_text")}
+    for name in ("uncounted", "low_priority", "silent", "also_in_channel"):
+        plain[name] = native_flag(name, given[name])
+    return _native.Outgoing(
+        body=native_body(given["body"]),
+        id=None if given["id"] is None else native_number("id", given["id"]),
+        quote=None if given["quote"] is None else native_quote(given["quote"]),
+        mentions=native_mentions(Mentions() if given["mentions"] is None else given["mentions"]),
+        targets=native_names("targets", given["targets"]),
+        expansion=native_expansion("expansion", given["expansion"]),
+        thread=None if given["thread"] is None else native_place("thread", given["thread"]),
+        attachments=native_list("attachments", given["attachments"], "a list of Attachment", native_attachment),
+        **plain,
+    )
+
+
+def native_local_file(name: str, of: LocalFile) -> _native.LocalFile:
+    if not isinstance(of, LocalFile):
+        raise wrong_type(name, "a LocalFile, such as `LocalFile('cat.jpg', 'image/jpeg')`", of)
+    thumbnail = None if of.thumbnail is None else native_local_file(f"{name}.thumbnail", of.thumbnail)
+    return _native.LocalFile(
+        path=native_path(f"{name}.path", of.path),
+        media_type=native_text(f"{name}.media_type", of.media_type),
+        name=native_optional_text(f"{name}.name", of.name),
+        width=native_number(f"{name}.width", of.width, bits=32),
+        height=native_number(f"{name}.height", of.height, bits=32),
+        duration_ms=native_number(f"{name}.duration_ms", of.duration_ms),
+        thumbnail_path=None if thumbnail is None else thumbnail.path,
+        thumbnail_media_type="" if thumbnail is None else thumbnail.media_type,
+    )
 
 
 def native_registration(

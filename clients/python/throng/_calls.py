@@ -1,9 +1,12 @@
 """The private half of the client: its calls of the native library."""
 
+import asyncio
+from concurrent.futures import Future
+from contextlib import suppress
 from typing import Any
 
 from . import _convert
-from ._arguments import native_channel, native_fields, native_place, native_text
+from ._arguments import native_channel, native_fields, native_number, native_place, native_text
 from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
@@ -14,13 +17,21 @@ from ._streams import Chat
 class Calls:
     #: The native client, once it is started.
     _client: Any = None
+    #: The thread that sets `_client`.
+    _opening: Future[None] | None = None
 
     async def _disconnect(self) -> None:
+        if self._opening is not None and not self._opening.done():
+            with suppress(Error):
+                await asyncio.wrap_future(self._opening)
         # Otherwise it was never started, or its session is that of the parent process.
         if is_owned(self._client):
             await self._client.disconnect()
 
     def _started(self) -> Any:
+        if self._client is None and self._opening is not None:
+            # A call may follow a `start` that another task is still awaiting. Some are not async, so this blocks.
+            self._opening.result()
         if self._client is None:
             raise Error("the client is not connected: use `async with`, or call `connect`", "closed")
         return self._client
@@ -28,6 +39,13 @@ class Calls:
     def _view(self, group: str, channel: str, kind: Any) -> Chat:
         with translated():
             return Chat(self._started().view(*native_channel(group, channel), kind))
+
+    async def _open_view(self, group: str, channel: str, kind: Any, window: int | None) -> Chat:
+        bound = None if window is None else native_number("window", window, bits=32)
+        opening = self._started().open_chat(*native_channel(group, channel), kind, bound)
+        with translated():
+            # A cancelled native call never frees a view that it has just opened.
+            return Chat(await asyncio.shield(opening))
 
     async def _request(self, command: Any) -> Any:
         with translated():

@@ -1,17 +1,13 @@
 """The client: one method for each operation of the protocol."""
 
-import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from os import PathLike
-from types import TracebackType
-from typing import Self
 
-from . import _convert, _native, _session
+from . import _convert, _native
 from ._arguments import (
     native_anchor,
-    native_attachment,
     native_ban,
     native_body,
     native_channel,
@@ -27,10 +23,10 @@ from ._arguments import (
     native_number,
     native_optional_flag,
     native_optional_text,
+    native_outgoing,
     native_path,
     native_place,
     native_quiet_hours,
-    native_quote,
     native_range,
     native_reason,
     native_registration,
@@ -42,11 +38,12 @@ from ._arguments import (
     wrong_type,
 )
 from ._convert import ffi
-from ._errors import Error, translated
+from ._errors import translated
 from ._files import FileMethods
-from ._fork import is_owned, owned
+from ._fork import owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxEvent, open_inbox
+from ._lifecycle import LifecycleMethods
 from ._messages import Ack, Attachment, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
 from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import (
@@ -60,17 +57,16 @@ from ._notifications import (
     notification_settings,
 )
 from ._presence import OnlineState
-from ._rate_limits import RateLimit, rate_limit
 from ._reactions import ReactionMethods
 from ._search import SearchMethods
-from ._session import State, Status, Token, TokenSource, Transport, Unsent
-from ._streams import Chat, Entries, Stream
+from ._session import Token
+from ._streams import WINDOW, Chat, Entries, Stream
 from ._threads import ThreadMethods
 from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
+class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, ThreadMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -80,7 +76,7 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
     def __init__(
         self,
         edges: Sequence[str],
-        ca: str | PathLike[str] | None = None,
+        ca: str | PathLike[str] | bytes | None = None,
         token: Token | None = None,
         *,
         device: str = "python",
@@ -88,17 +84,24 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
         user: str | None = None,
         store: str | PathLike[str] | None = None,
         send_for: int | timedelta | None = None,
+        proxy: str | None = None,
+        in_background: bool = False,
+        read_only: bool = False,
     ) -> None:
         """
         - `edges`: the addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
-        - `ca`: the certificate file of the CA that signed the edges' certificates; by default, the system's CAs.
+        - `ca`: the CA that signed the edges' certificates, as a file or as PEM or DER bytes; by default, the system's.
         - `token`: required.
         - `device`: the name of this installation. `register_device` needs a stable, unique one, such as a stored UUID.
         - `server_name`: the name on the edges' certificates, if it differs from the hosts in `edges`.
         - `user`: the user that the tokens are issued to; required with `store`.
         - `store`: a local database file, one per user. It persists unacknowledged messages, subscription positions,
           the channel list and the newest messages.
-        - `send_for`: how long (a number means seconds) a message in the `store` is retried; by default, two minutes.
+        - `send_for`: how long (a number means seconds) a message in the `store` is retried; by default, two minutes,
+          or 30 days after `enqueue`.
+        - `proxy`: an HTTP proxy for the `wss://` URLs, as `http://[user:password@]host:port`.
+        - `in_background`: makes no connection until `foreground` or `flush`.
+        - `read_only`: reads a `store` that another process is using, and never changes it.
         """
         if token is None:
             raise TypeError("Client() needs the argument `token`")
@@ -106,118 +109,21 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
             raise wrong_type("token", "a str or a function that returns one", token)
         self._config = _native.Config(
             edges=native_names("edges", edges),
-            ca="" if ca is None else native_path("ca", ca),
+            ca="" if ca is None or isinstance(ca, bytes) else native_path("ca", ca),
             server_name=native_optional_text("server_name", server_name),
             device=native_text("device", device),
             store=None if store is None else native_path("store", store),
             user=native_optional_text("user", user),
             sends_wait_s=None if send_for is None else native_millis("send_for", send_for) // 1000,
         )
-        #: By channel, the last entry that a subscription has yielded.
-        self._delivered: dict[tuple[str, str], Place] = {}
+        self._options = _native.StartOptions(
+            in_background=native_flag("in_background", in_background),
+            ca=ca if isinstance(ca, bytes) else None,
+            proxy=native_optional_text("proxy", proxy),
+            read_only=native_flag("read_only", read_only),
+        )
+        self._delivered = {}
         self._token = native_text("token", token) if isinstance(token, str) else token
-        self._tokens: TokenSource | None = None
-
-    # The session
-
-    async def connect(self) -> None:
-        """Connects and waits until the session is open."""
-        await self.start()
-        try:
-            with translated():
-                await self._client.opened()
-        except Error as error:
-            if error.code == "no_token" and self._tokens is not None and self._tokens.misuse is not None:
-                raise TypeError(self._tokens.misuse) from None
-            raise
-
-    async def start(self) -> None:
-        """Starts connecting in the background. Requests wait for the connection."""
-        if self._client is None:
-            with translated():
-                self._tokens = TokenSource(self._token, asyncio.get_running_loop())
-                self._client = owned(_native.Client.start(self._config, self._tokens))
-
-    async def close(self) -> None:
-        """Closes the session and marks all delivered entries as processed."""
-        if not is_owned(self._client):
-            return
-        try:
-            with translated():
-                for (group, channel), place in self._delivered.items():
-                    self._client.has_done(group, channel, native_place("place", place))
-        finally:
-            await self._client.disconnect()
-
-    async def __aenter__(self) -> Self:
-        try:
-            await self.connect()
-        except BaseException:
-            # Python skips `__aexit__`, and after a timeout the client would go on connecting.
-            await self._disconnect()
-            self._client = None
-            raise
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if kind is None:
-            await self.close()
-        else:
-            # The next run gets the entry whose handler has failed again.
-            await self._disconnect()
-
-    @property
-    def user(self) -> str | None:
-        """The authenticated user; until the session first opens, the argument `user`."""
-        name: str | None = self._config.user if self._client is None else self._client.user()
-        return name
-
-    @property
-    def transport(self) -> Transport | None:
-        """The transport in use; `None` without a session."""
-        return None if self._client is None else _session.transport(self._client.transport())
-
-    async def state(self) -> State:
-        """Returns the current state of the session."""
-        return _session.state(await self._started().state(None))
-
-    async def states(self) -> AsyncIterator[State]:
-        """Yields the current state and its changes. Ends after `Status.CLOSED`."""
-        last = None
-        while True:
-            last = await self._started().state(last)
-            yield (state := _session.state(last))
-            if state.status is Status.CLOSED:
-                return
-
-    async def rate_limits(self) -> AsyncIterator[list[RateLimit]]:
-        """Yields the rate limits that requests are waiting for, and their changes. Ends when the client closes."""
-        last = None
-        while (last := await self._started().rate_limits(last)) is not None:
-            yield [rate_limit(limit) for limit in last]
-
-    def unsent(self) -> list[Unsent]:
-        """Returns the unacknowledged messages of an earlier run, which the client resends from the `store`.
-
-        The first call returns all of them.
-        """
-        return [Unsent(unsent) for unsent in self._started().unsent()]
-
-    async def network_changed(self) -> None:
-        """Call when the OS reports a network change. Delivery resumes within a second."""
-        with translated():
-            await self._started().network_changed()
-
-    async def background(self) -> None:
-        """Notifies the edge and suspends all traffic until `foreground`."""
-        await self._started().background()
-
-    async def foreground(self) -> None:
-        """Reconnects immediately and resumes all subscriptions and sends."""
-        with translated():
-            await self._started().foreground()
 
     # Groups and channels
 
@@ -370,22 +276,7 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
         - `also_in_channel`: shows such a reply in the channel too, and counts it.
         - `attachments`: up to ten results of `upload`; the body is their caption, and may be empty.
         """
-        outgoing = _native.Outgoing(
-            body=native_body(body),
-            id=None if id is None else native_number("id", id),
-            content_type=native_text("content_type", content_type),
-            quote=None if quote is None else native_quote(quote),
-            mentions=native_mentions(Mentions() if mentions is None else mentions),
-            targets=native_names("targets", targets),
-            uncounted=native_flag("uncounted", uncounted),
-            low_priority=native_flag("low_priority", low_priority),
-            expansion=native_expansion("expansion", expansion),
-            push_text=native_text("push_text", push_text),
-            silent=native_flag("silent", silent),
-            thread=None if thread is None else native_place("thread", thread),
-            also_in_channel=native_flag("also_in_channel", also_in_channel),
-            attachments=native_list("attachments", attachments, "a list of Attachment", native_attachment),
-        )
+        outgoing = native_outgoing(locals())
         return _convert.ack((await self._in_channel(group, channel, ffi.ChannelCommand.SEND(outgoing))).ack)
 
     async def query_send(self, group: str, channel: str, id: int) -> Place | None:
@@ -512,6 +403,19 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
         """
         kind = ffi.ViewKind.MESSAGES(native_flag("allow_skip", allow_skip), native_flag("hide_replies", hide_replies))
         return self._view(group, channel, kind)
+
+    async def open_chat(
+        self,
+        group: str,
+        channel: str,
+        *,
+        allow_skip: bool = True,
+        hide_replies: bool = False,
+        window: int | None = WINDOW,
+    ) -> Chat:
+        """Like `chat`, but reads the store off the event loop, and keeps at most `window` messages (`None`: all)."""
+        kind = ffi.ViewKind.MESSAGES(native_flag("allow_skip", allow_skip), native_flag("hide_replies", hide_replies))
+        return await self._open_view(group, channel, kind, window)
 
     async def signal(
         self,
@@ -682,6 +586,11 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
         reply = await self._request(ffi.Command.PROFILES(native_names("users", users)))
         return {one.user: _convert.profile(one) for one in reply.profiles}
 
+    async def stored_profile(self, user: str) -> Profile | None:
+        """Returns a user's profile from the `store`, without using the network."""
+        reply = await self._request(ffi.Command.STORED_PROFILE(native_text("user", user)))
+        return next(map(_convert.profile, reply.profiles), None)
+
     async def set_profile(
         self, *, display_name: str | None = None, avatar_url: str | None = None, data: str | None = None
     ) -> None:
@@ -786,11 +695,6 @@ class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
     async def remove_device(self, name: str) -> None:
         """Removes a device of the user. Idempotent. The device's sessions stay open."""
         await self._request(ffi.Command.REMOVE_DEVICE(native_text("name", name)))
-
-    async def sign_out(self) -> None:
-        """Removes this device's registration, and then closes. After an `Error` the client stays open."""
-        await self._request(ffi.Command.UNREGISTER())
-        await self.close()
 
     def set_active(self, active: bool = True) -> None:
         """Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent."""

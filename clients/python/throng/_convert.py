@@ -1,8 +1,10 @@
 """Conversions to the SDK's types from those of the generated bindings, which applications never see."""
 
+from pathlib import Path
 from typing import Any
 
 from . import _native
+from ._errors import from_failure
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._messages import (
     Ack,
@@ -29,6 +31,7 @@ from ._messages import (
 )
 from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import effective_level
+from ._pending import ChatItem, ChatSplice, PendingMessage, SendStatus
 from ._presence import Audience
 from ._time import from_millis
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
@@ -66,7 +69,7 @@ def entry(of: _native.LogEntry) -> Entry:
         gone=None if of.gone is None else Gone[of.gone.name],
         version=of.version,
         content_type=of.content_type,
-        quote=None if of.quote is None else Quote(place(of.quote.place), of.quote.channel),
+        quote=_quote(of.quote),
         mentions=Mentions(users=named.users, roles=named.roles, user_groups=named.user_groups, all=named.all),
         targets=of.targets,
         uncounted=of.uncounted,
@@ -85,6 +88,10 @@ def entry(of: _native.LogEntry) -> Entry:
         pinned_at=None if of.pinned_ms is None else from_millis(of.pinned_ms),
         attachments=[Attachment(**vars(one)) for one in of.attachments],
     )
+
+
+def _quote(of: _native.Quote | None) -> Quote | None:
+    return None if of is None else Quote(place(of.place), of.channel)
 
 
 def _thread_summary(of: _native.ThreadSummary) -> ThreadSummary:
@@ -145,6 +152,36 @@ def row(of: Any) -> Row:
     if isinstance(of, ffi.ChatRow.LOADED):
         return entry(of.entry)
     return NotLoaded(of.after, of.before, skipped=of.skipped)
+
+
+def pending_message(of: Any) -> PendingMessage:
+    status = next(one for one in SendStatus if isinstance(of.status, getattr(ffi.SendStatus, one.name)))
+    return PendingMessage(
+        group=of.group,
+        channel=of.channel,
+        id=of.id,
+        created_at=from_millis(of.created_ms),
+        body=of.body,
+        content_type=of.content_type,
+        quote=_quote(of.quote),
+        thread_root=None if of.thread_root is None else place(of.thread_root),
+        attachments=[Attachment(**vars(one)) for one in of.attachments],
+        local_paths={id: Path(path) for id, path in of.local_paths.items()},
+        status=status,
+        progress=(of.status.sent, of.status.total) if status is SendStatus.UPLOADING else None,
+        error=from_failure(of.status) if status is SendStatus.FAILED else None,
+    )
+
+
+def splice(of: _native.RowSplice) -> ChatSplice:
+    inserted = [ChatItem(row.key, _content(row.content)) for row in of.inserted]
+    return ChatSplice(index=of.index, removed=of.removed, inserted=inserted)
+
+
+def _content(of: Any) -> Row | PendingMessage:
+    if isinstance(of, ffi.RowContent.GAP):
+        return NotLoaded(of.after, of.before, skipped=of.skipped)
+    return entry(of.entry) if isinstance(of, ffi.RowContent.MESSAGE) else pending_message(of.message)
 
 
 def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:

@@ -4,11 +4,12 @@ import asyncio
 import secrets
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from os import PathLike, fstat
 from pathlib import Path
+from socket import SHUT_RDWR, socket
 from typing import BinaryIO, TypeAlias
 from urllib.parse import urlsplit
 
@@ -58,8 +59,7 @@ class FileMethods(Calls):
             while target := await self.prepare_upload(*key, attachment.id, attachment.size, media_type):
                 if len(failures) == _PUTS_MAX:
                     raise failures[-1] or _failed("the store has not kept the file")
-                headers = target.headers | {"Content-Length": str(attachment.size)}
-                failures.append(await _run(_transfer("PUT", target.url, headers, file), report))
+                failures.append(await put(target.url, target.headers, file, attachment.size, report))
         return attachment
 
     async def download(
@@ -77,7 +77,7 @@ class FileMethods(Calls):
         if (url := (await self.file_urls(group, channel, message)).urls.get(id)) is None:
             raise Error("the message has no such file", "target_unknown")
         with _replacing(destination) as file:
-            if failure := await _run(_transfer("GET", url, {}, file), report):
+            if failure := await _run("GET", url, {}, file, report):
                 raise failure
 
     async def prepare_upload(self, group: str, channel: str, id: int, size: int, media_type: str) -> UploadUrl | None:
@@ -91,6 +91,11 @@ class FileMethods(Calls):
         key, place = native_channel(group, channel), native_place("message", message)
         reply = await self._request(ffi.Command.ON_MESSAGE(*key, place, ffi.MessageCommand.READ_FILES()))
         return FileUrls(reply.urls, reply.expires_in_ms)
+
+
+async def put(url: str, headers: dict[str, str], file: BinaryIO, size: int, report: Progress) -> Error | None:
+    """Makes one attempt to upload a file. Returns the failure, if any."""
+    return await _run("PUT", url, headers | {"Content-Length": str(size)}, file, report)
 
 
 def _failed(reason: str) -> Error:
@@ -122,9 +127,10 @@ def _replacing(path: Path) -> Iterator[BinaryIO]:
         partial.unlink(missing_ok=True)
 
 
-async def _run(steps: Generator[tuple[int, int], None, None], report: Progress) -> Error | None:
+async def _run(method: str, url: str, headers: dict[str, str], file: BinaryIO, report: Progress) -> Error | None:
     """Runs each blocking step on a thread, and `report` on the event loop. Returns the failure, if any."""
-    thread = ThreadPoolExecutor(1)
+    sockets: list[socket] = []
+    thread, steps = ThreadPoolExecutor(1), _transfer(method, url, headers, file, sockets.append)
     try:
         while True:
             try:
@@ -136,17 +142,24 @@ async def _run(steps: Generator[tuple[int, int], None, None], report: Progress) 
                 return None
             report(*step)
     finally:
+        for one in sockets:
+            # Wakes a step that is blocked on a silent network, and would delay the interpreter's exit.
+            with suppress(OSError):
+                socket.shutdown(one, SHUT_RDWR)
         thread.submit(steps.close)
         thread.shutdown(wait=False)
 
 
-def _transfer(method: str, url: str, headers: dict[str, str], file: BinaryIO) -> Generator[tuple[int, int], None, None]:
+def _transfer(
+    method: str, url: str, headers: dict[str, str], file: BinaryIO, on_connect: Callable[[socket], None]
+) -> Generator[tuple[int, int], None, None]:
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https"):
         raise OSError("the URL is not HTTP")
     connect = HTTPSConnection if parts.scheme == "https" else HTTPConnection
     with closing(connect(parts.netloc, timeout=_STALL_S)) as connection:
         connection.request(method, f"{parts.path}?{parts.query}", headers=headers)
+        on_connect(connection.sock)
         file.seek(0)
         while method == "PUT" and (chunk := file.read(_CHUNK_BYTES)):
             connection.send(chunk)

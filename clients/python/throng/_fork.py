@@ -3,6 +3,8 @@
 import os
 import sys
 import threading
+from collections.abc import Callable
+from concurrent.futures import Future, wait
 from typing import Any, NoReturn
 from weakref import WeakSet
 
@@ -11,6 +13,9 @@ from ._errors import Error
 
 #: The native objects that this process has created.
 _objects: WeakSet[Any] = WeakSet()
+
+#: The blocking calls in progress, for which a fork waits.
+_calls: set[Future[None]] = set()
 
 #: Holds the pause of the library during a fork, for the thread that forks.
 _forking = threading.local()
@@ -27,11 +32,36 @@ def is_owned(native: Any) -> bool:
     return native in _objects
 
 
+def in_thread(call: Callable[[], None]) -> Future[None]:
+    """Runs a blocking call of the library on a thread. It cannot be cancelled."""
+    future: Future[None] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            call()
+        except Exception as error:
+            future.set_exception(error)
+        else:
+            future.set_result(None)
+        finally:
+            _calls.discard(future)
+
+    _calls.add(future)
+    try:
+        threading.Thread(target=run, name="throng-call").start()
+    except RuntimeError:
+        # An `atexit` function cannot start threads.
+        run()
+    return future
+
+
 def _refuse_inherited() -> NoReturn:
     raise Error("this client belongs to the parent process: create a new Client after the fork", "closed")
 
 
 def _before_fork() -> None:
+    wait(_calls.copy())
     _forking.paused = owned(_native.pause_for_fork())
 
 

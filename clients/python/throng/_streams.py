@@ -4,13 +4,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Generic, Self, TypeVar
 
 from . import _convert, _native
-from ._arguments import native_gap, native_place
+from ._arguments import native_gap, native_number, native_place
 from ._errors import Error, from_failure, translated
 from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Place, Row
+from ._pending import ChatItem, ChatSplice
 from ._presence import Audience
 
 T = TypeVar("T")
+
+#: The default bound of the messages in a view.
+WINDOW = 1000
 
 
 class Entries:
@@ -120,6 +124,18 @@ class Chat:
     def __aiter__(self) -> AsyncIterator[list[Row]]:
         return _Rows(self._chat)
 
+    def items(self) -> AsyncIterator[list[ChatItem]]:
+        """Yields the rows with stable keys, followed by the pending messages. Only changed rows are converted."""
+        return _Items(self._chat)
+
+    def diffs(self) -> AsyncIterator[list[ChatSplice]]:
+        """Yields the changes to `items`, starting from an empty list. Apply the splices of each change in order."""
+        return _Diffs(self._chat)
+
+    def set_position(self, seq: int | None) -> None:
+        """Keeps the window around a visible message while the user is scrolled up; `None` follows the newest."""
+        self._chat.set_position(None if seq is None else native_number("seq", seq))
+
     def audience(self) -> AsyncIterator[Audience]:
         """Yields the channel's typists and viewers, at once and after each change. Ends like the rows."""
         return _Audiences(self._chat)
@@ -171,6 +187,39 @@ class _Rows:
         view = await _update(self._chat, self._chat.next(self._version))
         self._version = view.version
         return [_convert.row(row) for row in view.rows]
+
+
+class _Diffs:
+    """One loop over a chat's diffs; see `_Rows`."""
+
+    def __init__(self, chat: Any) -> None:
+        self._chat = chat
+        self._reader = owned(chat.reader(True))
+        self._applied = 0
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> list[ChatSplice]:
+        diff = await _update(self._chat, self._reader.next(self._applied))
+        self._applied = diff.number
+        return [_convert.splice(one) for one in diff.splices]
+
+
+class _Items:
+    """One loop over a chat's items; see `_Rows`."""
+
+    def __init__(self, chat: Any) -> None:
+        self._diffs = _Diffs(chat)
+        self._items: list[ChatItem] = []
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> list[ChatItem]:
+        for splice in await anext(self._diffs):
+            self._items[splice.index : splice.index + splice.removed] = splice.inserted
+        return self._items.copy()
 
 
 class _Audiences:

@@ -10,7 +10,7 @@ from ._convert import ffi
 from ._errors import translated
 from ._fork import owned
 from ._messages import Entry, IndexedPage, Place, ReceiptSharing
-from ._streams import Chat
+from ._streams import WINDOW, Chat
 
 
 class ThreadMethods(Calls):
@@ -34,6 +34,10 @@ class ThreadMethods(Calls):
         """Opens a live view of a root and its newest replies, with a `NotLoaded` row for older ones."""
         return self._view(group, channel, ffi.ViewKind.REPLIES(native_place("root", root)))
 
+    async def open_thread_view(self, group: str, channel: str, root: Place, *, window: int | None = WINDOW) -> Chat:
+        """Like `thread_view`, but reads the store off the event loop, and keeps at most `window` messages."""
+        return await self._open_view(group, channel, ffi.ViewKind.REPLIES(native_place("root", root)), window)
+
     async def pin_message(self, group: str, channel: str, target: Place) -> None:
         """Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat."""
         await self._on_message(group, channel, target, ffi.MessageCommand.PIN_MESSAGE())
@@ -49,6 +53,10 @@ class ThreadMethods(Calls):
     def pins_view(self, group: str, channel: str) -> Chat:
         """Opens a live view of `pins`."""
         return self._view(group, channel, ffi.ViewKind.PINS())
+
+    async def open_pins_view(self, group: str, channel: str) -> Chat:
+        """Like `pins_view`, but reads the store off the event loop."""
+        return await self._open_view(group, channel, ffi.ViewKind.PINS(), None)
 
     async def receipts(self, group: str, channel: str) -> dict[str, Place]:
         """Returns the last entry that each other member of a direct chat or capped group has read."""
