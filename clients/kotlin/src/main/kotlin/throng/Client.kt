@@ -1,5 +1,6 @@
 package throng
 
+import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
@@ -11,7 +12,6 @@ import throng.ffi.Anchor
 import throng.ffi.BanTerms
 import throng.ffi.ChannelCommand
 import throng.ffi.Command
-import throng.ffi.Config
 import throng.ffi.GroupCommand
 import throng.ffi.MessageCommand
 import throng.ffi.Notices
@@ -21,6 +21,7 @@ import throng.ffi.Registration
 import throng.ffi.Reply
 import throng.ffi.SessionState
 import throng.ffi.ShownMessage
+import throng.ffi.StartOptions
 import throng.ffi.StreamEvent
 import throng.ffi.Subscriber
 import throng.ffi.ViewKind
@@ -34,32 +35,75 @@ import kotlin.time.Duration.Companion.days
  *
  * Requests throw [ThrongException] when they fail. A request is queued before its function first suspends, so requests keep their
  * call order. Cancelling the caller ends the wait, but not a request that is already queued.
- *
- * @param edges the addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP
- * @param ca the certificate file of the CA that signed the edges' certificates; by default, the operating system's CAs
- * @param device the name of this installation; [registerDevice] needs a stable, unique one, such as a stored UUID
- * @param store a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
- * @param user the user that the tokens are issued to; required with `store`
- * @param serverName the name on the edges' certificates, if it differs from the hosts in `edges`
- * @param sendFor how long a message in the `store` is retried, including time offline
- * @param token fetches a token; called for each connection
  */
-class Client(
-    edges: List<String>,
-    ca: Path? = null,
-    device: String = "kotlin",
-    store: Path? = null,
-    user: String? = null,
-    serverName: String? = null,
-    sendFor: Duration = 30.days,
-    token: suspend () -> String,
-) : SearchMethods(),
+class Client private constructor(
+    override val native: throng.ffi.Client,
+) : OutboxMethods(),
     AutoCloseable {
-    override val native =
-        startSession(Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL), token)
+    /**
+     * Starts a client. It reads the certificates and the store on the caller's thread, so an app with a UI calls [open] instead.
+     *
+     * @param edges the addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP
+     * @param ca the certificate file of the CA that signed the edges' certificates; by default, the operating system's CAs
+     * @param device the name of this installation; [registerDevice] needs a stable, unique one, such as a stored UUID
+     * @param store a local database file, one per user, which persists the outbox, profiles, the channel list and the newest messages
+     * @param user the user that the tokens are issued to; required with `store`
+     * @param serverName the name on the edges' certificates, if it differs from the hosts in `edges`
+     * @param sendFor how long a message in the `store` is retried, including time offline
+     * @param token fetches a token; called for each connection
+     */
+    constructor(
+        edges: List<String>,
+        ca: Path? = null,
+        device: String = "kotlin",
+        store: Path? = null,
+        user: String? = null,
+        serverName: String? = null,
+        sendFor: Duration = 30.days,
+        token: suspend () -> String,
+    ) : this(startSession(config(edges, ca, device, store, user, serverName, sendFor), token))
 
     @Volatile
     override var isClosed = false
+
+    init {
+        native.uploads().serve()
+    }
+
+    companion object {
+        /**
+         * Starts a client on a background thread, with the arguments of the constructor. It does not wait for the network.
+         *
+         * @param caBytes the CA's certificate in PEM or DER, in place of `ca`
+         * @param proxy an HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST:PORT`, or empty for none; by default that of the
+         * JVM, and none on Android
+         * @param inBackground starts without a connection, as after [background]
+         * @param readOnly only reads the `store`, which must exist, and does not send its outbox
+         */
+        suspend fun open(
+            edges: List<String>,
+            ca: Path? = null,
+            device: String = "kotlin",
+            store: Path? = null,
+            user: String? = null,
+            serverName: String? = null,
+            sendFor: Duration = 30.days,
+            caBytes: ByteArray? = null,
+            proxy: String? = null,
+            inBackground: Boolean = false,
+            readOnly: Boolean = false,
+            token: suspend () -> String,
+        ): Client =
+            opening {
+                val via = (proxy ?: systemProxy(edges))?.ifEmpty { null }
+                val options = StartOptions(inBackground = inBackground, ca = caBytes, proxy = via, readOnly = readOnly)
+                Client(startSession(config(edges, ca, device, store, user, serverName, sendFor), token, options))
+            }
+
+        /** Erases a store that no client has open, with its side files and its outbox. */
+        suspend fun deleteStore(store: Path): Unit =
+            withContext(Dispatchers.IO) { translated { throng.ffi.deleteStore(store.native().wellFormed("store")) } }
+    }
 
     // The session
 
@@ -68,6 +112,9 @@ class Client(
 
     /** The transport in use; null without a session. */
     val transport: Transport? get() = native.transport()?.translated()
+
+    /** Describes the damaged store file that the client has set aside and replaced; null if there is none. */
+    val storeDamage: String? get() = native.storeDamage()
 
     /** The session state and its changes. Completes after [State.Closed]. */
     val state: Flow<State> =
@@ -91,20 +138,23 @@ class Client(
             }
         }
 
-    /** Waits until the session is open. Fails if it is closed permanently. */
+    /** Waits until the session is open. Fails if it is closed permanently, or at its start cannot get a token or trust an edge. */
     suspend fun opened(): Unit = awaited { native.opened() }
 
     /** The unacknowledged messages of an earlier run, which the client resends from the [store][Client]. The first call returns all of them. */
     fun unsent(): List<UnsentMessage> = native.unsent().map(::UnsentMessage)
 
     /** Call when the OS reports a network change. Delivery resumes within a second. */
-    suspend fun networkChanged(): Unit = awaited { native.networkChanged() }
+    suspend fun networkChanged(): Unit = perform(Command.NetworkChanged)
 
-    /** Call when the app enters the background. Notifies the edge and suspends all traffic until [foreground]. */
-    suspend fun background(): Unit = awaited { native.background() }
+    /** Call when the device loses its last network or gets one. Without one, the client does not try to connect. */
+    suspend fun setNetworkAvailable(available: Boolean): Unit = perform(Command.SetNetworkAvailable(available))
 
-    /** Call when the app returns to the foreground or receives a push notification. Reconnects immediately. */
-    suspend fun foreground(): Unit = awaited { native.foreground() }
+    /** Call when the app enters the background. Gives pending messages up to 5 seconds, and then suspends all traffic until [foreground]. */
+    suspend fun background(): Unit = perform(Command.Background)
+
+    /** Call when the app returns to the foreground. Reconnects immediately. */
+    suspend fun foreground(): Unit = perform(Command.Foreground)
 
     /** Closes the session, waiting at most half a second to notify the edge. Later requests fail. Works in a cancelled coroutine too. */
     suspend fun disconnect() {
@@ -437,9 +487,14 @@ class Client(
     /**
      * Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. In a hot channel the edge
      * may skip messages, which leaves [Row.NotLoaded] rows, unless [allowSkip] is false. [hideReplies] omits thread-only replies.
+     * It reads the store on the caller's thread, so an app with a UI calls [openChat] instead.
      */
     fun chat(group: String, channel: String, allowSkip: Boolean = true, hideReplies: Boolean = false): Chat =
         view(group, channel, ViewKind.Messages(allowSkip, hideReplies))
+
+    /** Like [chat], but reads the store on a background thread, and keeps at most [window] messages loaded; with null, all. */
+    suspend fun openChat(group: String, channel: String, allowSkip: Boolean = true, hideReplies: Boolean = false, window: Int? = WINDOW): Chat =
+        openView(group, channel, ViewKind.Messages(allowSkip, hideReplies), window)
 
     /**
      * Sends an ephemeral event of up to 1 KB to the current subscribers of a channel or, if [channel] is null, of the group.
@@ -581,6 +636,10 @@ class Client(
     suspend fun profiles(users: Collection<String>): Map<String, Profile> =
         (request(Command.Profiles(users.toList())) as Reply.FoundProfiles).profiles.associate { it.user to it.translated() }
 
+    /** Returns a user's profile if the store has it. It never waits for the network. */
+    suspend fun storedProfile(user: String): Profile? =
+        (request(Command.StoredProfile(user)) as Reply.FoundProfiles).profiles.firstOrNull()?.translated()
+
     /** Changes the given fields of the user's profile, if the app allows it. An empty string clears a field. */
     suspend fun setProfile(displayName: String? = null, avatarUrl: String? = null, data: String? = null): Unit =
         perform(Command.SetProfile(displayName, avatarUrl, data))
@@ -673,10 +732,17 @@ class Client(
     /** Removes a device of the user. Idempotent. The device's sessions stay open. */
     suspend fun removeDevice(name: String): Unit = perform(Command.RemoveDevice(name))
 
-    /** Removes this device's registration, and then disconnects. After an exception the client stays open. */
+    /** Removes this device's registration, disconnects and empties the store. After an exception the client stays open. */
     suspend fun signOut() {
         perform(Command.Unregister)
         disconnect()
+        withContext(NonCancellable) { perform(Command.ClearStore) }
+    }
+
+    /** Disconnects and deletes the store with its outbox, also offline or on a closed client. The device stays registered. */
+    suspend fun signOutLocally() {
+        isClosed = true
+        withContext(NonCancellable) { perform(Command.EraseStore) }
     }
 
     /** Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent. Does not block. */

@@ -3,13 +3,17 @@ package throng
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.async
+import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeoutOrNull
 import throng.ffi.ChannelCommand
 import throng.ffi.Command
 import throng.ffi.MessageCommand
 import throng.ffi.Reply
+import throng.ffi.Upload
+import throng.ffi.Uploads
 import java.io.IOException
 import java.io.InputStream
 import java.io.OutputStream
@@ -17,6 +21,7 @@ import java.net.HttpURLConnection
 import java.net.URI
 import java.nio.file.Files
 import java.nio.file.Path
+import java.nio.file.Paths
 import java.nio.file.StandardCopyOption
 import java.security.SecureRandom
 import java.util.UUID
@@ -68,14 +73,7 @@ sealed class FileMethods : ThreadMethods() {
             val target = prepareUpload(group, channel, id, size, mediaType) ?: return Attachment(id, file.fileName.toString(), mediaType, size)
             if (attempts++ == PUTS_MAX) throw failure
             try {
-                transfer(target.url, rising) { copy ->
-                    requestMethod = "PUT"
-                    doOutput = true
-                    setFixedLengthStreamingMode(size)
-                    for ((name, value) in target.headers) setRequestProperty(name, value)
-                    Files.newInputStream(file).use { copy(it, outputStream, size) }
-                    requireOk()
-                }
+                put(target.url, target.headers, file, size, rising)
             } catch (failed: ThrongException) {
                 failure = failed
             }
@@ -115,6 +113,42 @@ sealed class FileMethods : ThreadMethods() {
         return FileUrls(reply.urls.mapKeys { it.key.toLong() }, reply.expiresInMs.toLong())
     }
 }
+
+/** Performs the uploads of a client's outbox until that client is closed or released. */
+internal fun Uploads.serve() {
+    CoroutineScope(Dispatchers.Default).launch {
+        use {
+            while (true) {
+                val upload = next() ?: break
+                launch { upload.use { it.perform() } }
+            }
+        }
+    }
+}
+
+private suspend fun Upload.perform() =
+    coroutineScope {
+        val (url, headers, path, size) = request()
+        val sending =
+            launch {
+                val result = runCatching { put(url, headers, Paths.get(path), size.toLong()) { done, _ -> progress(done.toULong()) } }
+                finish(result.exceptionOrNull()?.let { (it as? ThrongException)?.message ?: it.javaClass.name })
+            }
+        ended()
+        sending.cancel()
+    }
+
+private suspend fun put(url: String, headers: Map<String, String>, file: Path, size: Long, progress: Progress) =
+    transfer(url, progress) { copy ->
+        requestMethod = "PUT"
+        doOutput = true
+        setFixedLengthStreamingMode(size)
+        // An idle connection in the pool would outlive the client's suspension.
+        setRequestProperty("Connection", "close")
+        for ((name, value) in headers) setRequestProperty(name, value)
+        Files.newInputStream(file).use { copy(it, outputStream, size) }
+        requireOk()
+    }
 
 private fun transferFailed(reason: String) = ThrongException("the transfer has failed: $reason", "transfer_failed", isTemporary = true)
 

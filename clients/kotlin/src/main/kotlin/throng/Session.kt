@@ -3,11 +3,19 @@ package throng
 import kotlinx.coroutines.runBlocking
 import throng.ffi.Config
 import throng.ffi.NoToken
+import throng.ffi.StartOptions
 import throng.ffi.Tokens
+import java.net.InetSocketAddress
+import java.net.Proxy
+import java.net.ProxySelector
+import java.net.URI
 import java.nio.file.Path
 import java.security.KeyStore
 import javax.net.ssl.TrustManagerFactory
 import javax.net.ssl.X509TrustManager
+import kotlin.time.Duration
+
+private val IS_ANDROID = System.getProperty("java.vm.name") == "Dalvik"
 
 /** The state of a session. */
 sealed interface State {
@@ -53,20 +61,29 @@ class UnsentMessage internal constructor(
 /** An empty path, as from an unset variable, must fail: it would select the system's CAs or a temporary store. */
 internal fun Path.native(): String = toString().ifEmpty { "." }
 
+internal fun config(edges: List<String>, ca: Path?, device: String, store: Path?, user: String?, serverName: String?, sendFor: Duration) =
+    Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL)
+
 /** Starts a native client. The native library finds the system's CAs itself, except on Android, where only Java knows them. */
 internal fun startSession(
     config: Config,
     token: suspend () -> String,
-    isAndroid: Boolean = System.getProperty("java.vm.name") == "Dalvik",
+    options: StartOptions = StartOptions(),
+    isAndroid: Boolean = IS_ANDROID,
 ): throng.ffi.Client =
     translated {
-        config.wellFormed("config")
-        if (config.ca.isEmpty() && isAndroid) {
-            throng.ffi.Client.startWithRoots(config, javaRoots(), TokenSource(token))
-        } else {
-            throng.ffi.Client.start(config, TokenSource(token))
-        }
+        val roots = if (isAndroid && config.ca.isEmpty() && options.ca == null) javaRoots() else null
+        throng.ffi.Client.open(config.wellFormed("config"), options.wellFormed("options").copy(systemRoots = roots), TokenSource(token))
     }
+
+/** The JVM's HTTP proxy for the first `wss://` URL. That of Android belongs to one network, which a client outlives. */
+internal fun systemProxy(edges: List<String>): String? {
+    val url = edges.firstOrNull { it.startsWith("wss://") && !IS_ANDROID } ?: return null
+    val proxy = runCatching { ProxySelector.getDefault().select(URI(url.replaceFirst("wss", "https"))).first() }.getOrNull()
+    val address = proxy?.takeIf { it.type() == Proxy.Type.HTTP }?.address() as? InetSocketAddress ?: return null
+    val host = address.hostString.removeSurrounding("[", "]")
+    return if (':' in host) "http://[$host]:${address.port}" else "http://$host:${address.port}"
+}
 
 /** The CA certificates of Java's default trust store, in DER. */
 private fun javaRoots(): List<ByteArray> {

@@ -57,6 +57,10 @@ sealed class ThreadMethods {
     /** Opens a live view of a root and its newest replies, with a [Row.NotLoaded] for older ones. */
     fun threadView(group: String, channel: String, root: Place): Chat = view(group, channel, ViewKind.Replies(root.native("root")))
 
+    /** Like [threadView], as [Client.openChat] is to [Client.chat]. */
+    suspend fun openThreadView(group: String, channel: String, root: Place, window: Int? = WINDOW): Chat =
+        openView(group, channel, ViewKind.Replies(root.native("root")), window)
+
     /** Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat. */
     suspend fun pinMessage(group: String, channel: String, target: Place): Unit =
         check(request(Command.OnMessage(group, channel, target.native("target"), MessageCommand.PinMessage)) is Reply.Done)
@@ -70,6 +74,9 @@ sealed class ThreadMethods {
 
     /** Opens a live view of [pins]. */
     fun pinsView(group: String, channel: String): Chat = view(group, channel, ViewKind.Pins)
+
+    /** Like [pinsView], but reads the store on a background thread. */
+    suspend fun openPinsView(group: String, channel: String): Chat = openView(group, channel, ViewKind.Pins, null)
 
     /** Returns the last entry that each other member of a direct chat or capped group has read. */
     suspend fun receipts(group: String, channel: String): Map<String, Place> {
@@ -100,6 +107,12 @@ sealed class ThreadMethods {
 
     internal fun view(group: String, channel: String, kind: ViewKind): Chat =
         Chat(translated { native.view(group.wellFormed("group"), channel.wellFormed("channel"), kind) }) { isClosed }
+
+    internal suspend fun openView(group: String, channel: String, kind: ViewKind, window: Int?): Chat =
+        opening {
+            val opened = translated { native.openChat(group.wellFormed("group"), channel.wellFormed("channel"), kind, window?.unsigned("window")) }
+            Chat(opened) { isClosed }
+        }
 
     private suspend fun indexed(command: Command): IndexedPage =
         (request(command) as Reply.FoundIndexed).let { IndexedPage(it.messages.map(::Entry), it.next?.toLong()) }

@@ -1,6 +1,8 @@
 package throng
 
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.withContext
 import throng.ffi.Failure
 import throng.ffi.rateLimitOf
@@ -45,6 +47,17 @@ internal fun Failure.translated(): ThrongException =
  * serves all clients, and application code must not block it.
  */
 internal suspend fun <T> awaited(call: suspend () -> T): T = withContext(Dispatchers.Default) { translated { call() } }
+
+/** Opens a resource on a thread that may block. If the caller is cancelled meanwhile, it is closed again. */
+internal suspend fun <T : AutoCloseable> opening(open: suspend () -> T): T {
+    var opened: T? = null
+    try {
+        return withContext(Dispatchers.IO) { withContext(NonCancellable) { open().also { opened = it } } }
+    } catch (cancelled: CancellationException) {
+        withContext(NonCancellable + Dispatchers.IO) { opened?.close() }
+        throw cancelled
+    }
+}
 
 /** Refuses an argument as the cluster would. */
 internal fun requireField(isValid: Boolean, message: String) {

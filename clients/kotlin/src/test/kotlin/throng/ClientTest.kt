@@ -11,20 +11,26 @@ import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
 import kotlinx.coroutines.flow.toList
+import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeout
 import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.io.TempDir
+import java.net.InetSocketAddress
+import java.net.ProxySelector
 import java.nio.file.Path
 import java.security.KeyStore
 import java.security.cert.CertificateFactory
 import java.time.Duration
 import java.time.Instant
 import java.time.LocalTime
+import kotlin.io.path.fileSize
 import kotlin.io.path.inputStream
+import kotlin.io.path.listDirectoryEntries
 import kotlin.io.path.outputStream
+import kotlin.io.path.readBytes
 import kotlin.random.Random
 import kotlin.test.Test
 import kotlin.test.assertEquals
@@ -267,6 +273,10 @@ class ClientTest {
             assertEquals("local", code { Client(listOf(system.edge), Path.of("missing.pem")) { "" } })
             assertEquals("local", code { Client(listOf(system.edge), Path.of("")) { "" } })
             assertEquals("local", code { client("dan", Path.of("")) })
+            assertEquals("local", code { Client.open(listOf(system.edge), caBytes = byteArrayOf()) { "" } })
+            assertEquals("local", code { Client.open(listOf(system.edge), system.ca, caBytes = system.ca.readBytes()) { "" } })
+            assertEquals("local", code { Client.open(listOf(system.edge), system.ca, proxy = "socks://127.0.0.1") { "" } })
+            assertEquals("local", code { Client.open(listOf(system.edge), system.ca, readOnly = true) { "" } })
             client("dan") { TODO() }.use { assertEquals("no_token", code { it.opened() }) }
             client("dan") { "no token" }.use { stranger ->
                 assertEquals("token_invalid", code { stranger.opened() })
@@ -301,6 +311,9 @@ class ClientTest {
                     "expansion" to { send("g", "c", "x", expansion = mapOf("key" to half)) },
                     "device" to { Client(listOf(system.edge), system.ca, half) { "" } },
                     "sendFor" to { Client(listOf(system.edge), system.ca, sendFor = (-1).minutes) { "" } },
+                    "width" to { enqueue("g", "c", files = listOf(LocalFile(system.ca, "image/png", width = -1))) },
+                    "window" to { openChat("g", "c", window = -1) },
+                    "timeout" to { flush((-1).minutes) },
                     "time" to { mute("g", "ann", (-1).microseconds) },
                     "before" to { history("g", "c", before = -1) },
                     "after" to { history("g", "c", after = -1) },
@@ -347,6 +360,56 @@ class ClientTest {
     }
 
     @Test
+    fun `the default proxy is that of the JVM`() {
+        val edges = listOf("edge.example:7443", "wss://edge.example/")
+        val before = ProxySelector.getDefault()
+        try {
+            ProxySelector.setDefault(ProxySelector.of(InetSocketAddress("::1", 3128)))
+            assertEquals("http://[0:0:0:0:0:0:0:1]:3128", systemProxy(edges))
+            ProxySelector.setDefault(ProxySelector.of(null))
+            assertNull(systemProxy(edges))
+        } finally {
+            ProxySelector.setDefault(before)
+        }
+    }
+
+    @Test
+    fun `lifecycle calls that are not awaited take effect in call order`() =
+        test {
+            client("mia").use { mia ->
+                repeat(10) {
+                    coroutineScope {
+                        launch(start = CoroutineStart.UNDISPATCHED) { mia.background() }
+                        launch(start = CoroutineStart.UNDISPATCHED) { mia.foreground() }
+                    }
+                    assertEquals(emptyList(), mia.groups())
+                }
+            }
+        }
+
+    @Test
+    fun `a resource is closed if its caller is cancelled while it opens`() =
+        test {
+            var isClosed = false
+            val opener =
+                launch {
+                    val caller = coroutineContext.job
+                    opening { AutoCloseable { isClosed = true }.also { caller.cancel() } }
+                }
+            opener.join()
+            assertTrue(isClosed)
+        }
+
+    @Test
+    fun `signing out leaves an empty store file`(
+        @TempDir folder: Path,
+    ) = test {
+        val store = folder.resolve("ned.db")
+        Client.open(listOf(system.edge), system.ca, store = store, user = "ned") { system.token("ned") }.signOut()
+        assertEquals(listOf(store to 0L), folder.listDirectoryEntries().map { it to it.fileSize() })
+    }
+
+    @Test
     fun `the signatures of release 524a827 remain for compiled callers`() {
         val present =
             listOf(Client::class, ListedChannel::class, LastMessage::class).flatMap {
@@ -357,6 +420,8 @@ class ClientTest {
         val row = "String, String, long, long, boolean, boolean, boolean, LastMessage"
         val released =
             listOf(
+                "throng.Client(List, Path, String, Path, String, String, long, Function1, DefaultConstructorMarker)",
+                "throng.Client(List, Path, String, Path, String, String, long, Function1, int, DefaultConstructorMarker)",
                 "send\$default(Client, String, String, String, Long, Continuation, int, Object)",
                 "send\$default(Client, String, String, byte[], Long, Continuation, int, Object)",
                 "modify(String, String, Place, String, Continuation)",

@@ -17,6 +17,7 @@ import throng.Attachment
 import throng.BannedUser
 import throng.ChannelUnread
 import throng.Chat
+import throng.ChatItem
 import throng.Client
 import throng.Entry
 import throng.From
@@ -29,6 +30,8 @@ import throng.IndexedPage
 import throng.Kind
 import throng.ListedChannel
 import throng.ListedDevice
+import throng.LocalFile
+import throng.LogLevel
 import throng.Member
 import throng.MemberPage
 import throng.Mention
@@ -40,6 +43,7 @@ import throng.NotificationSettings
 import throng.NotifyLevel
 import throng.NotifySetting
 import throng.Page
+import throng.PendingMessage
 import throng.Place
 import throng.Profile
 import throng.Progress
@@ -55,6 +59,7 @@ import throng.Rights
 import throng.Row
 import throng.SearchHit
 import throng.SearchPage
+import throng.SendStatus
 import throng.State
 import throng.Subscription
 import throng.ThrongException
@@ -63,13 +68,16 @@ import throng.adapter.emit
 import throng.adapter.follow
 import throng.adapter.parse
 import throng.adapter.read
+import throng.setLogHandler
 import java.nio.file.Path
 import java.time.DayOfWeek
 import java.time.Instant
 import java.time.LocalTime
+import kotlin.io.path.readBytes
 import kotlin.io.path.readText
 import kotlin.system.exitProcess
 import kotlin.time.Duration
+import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
 
 fun main(args: Array<String>) {
@@ -78,8 +86,9 @@ fun main(args: Array<String>) {
     val ca = Path.of(cluster.text("ca_cert")).takeUnless { System.getenv("THRONG_SYSTEM_CA") == "1" }
     try {
         runBlocking {
-            val client = Client(cluster.list("edges"), ca, device = user, user = user) { token }
-            client.opened()
+            val client =
+                System.getenv("THRONG_PHONE")?.let { phone(cluster, Path.of(it), user, token) }
+                    ?: Client(cluster.list("edges"), ca, device = user, user = user) { token }.apply { opened() }
             val driver = Driver(client, this)
             report("ready" to true)
             while (true) {
@@ -96,6 +105,15 @@ fun main(args: Array<String>) {
         report("error" to failure)
         exitProcess(1)
     }
+}
+
+private suspend fun phone(cluster: Arguments, store: Path, user: String, token: String): Client {
+    setLogHandler(LogLevel.DEBUG) {
+        report("event" to "log", "level" to it.level, "message" to it.message)
+        error("a broken log handler")
+    }
+    val (ca, readOnly) = Path.of(cluster.text("ca_cert")).readBytes() to (System.getenv("THRONG_READ_ONLY") == "1")
+    return Client.open(cluster.list("edges"), null, user, store, user, caBytes = ca, inBackground = true, readOnly = readOnly) { token }
 }
 
 /** Runs on the single thread of `runBlocking`. */
@@ -161,6 +179,24 @@ private class Driver(
             "unblock" -> client.unblock(text("user"))
             "blocked" -> client.blocked()
             "inbox" -> followInbox("inbox" to text("name"))
+            else -> outbox()
+        }
+
+    private suspend fun Arguments.outbox(): Any? =
+        when (op) {
+            "enqueue" -> client.enqueue(group, channel, text, files).toULong().toString()
+            "outbox" -> client.outbox.first()
+            "retry_send" -> client.retrySend(long("id"))
+            "cancel_send" -> client.cancelSend(long("id"))
+            "flush" -> client.flush(long("timeout_ms").milliseconds)
+            "background" -> client.background()
+            "foreground" -> client.foreground()
+            "set_network_available" -> client.setNetworkAvailable(flag("available"))
+            "open_chat" -> follow(client.openChat(group, channel).items) { report("event" to "items", "items" to it) }
+            "stored_profile" -> client.storedProfile(text("user"))
+            "store_damage" -> client.storeDamage
+            "delete_store" -> Client.deleteStore(Path.of(text("path")))
+            "sign_out_locally" -> client.signOutLocally()
             else -> moderation()
         }
 
@@ -374,6 +410,7 @@ private class Arguments(
     json: JsonObject,
 ) : Command(json) {
     val mentions get() = nested("mentions")?.run { Mentions(list("users"), list("roles"), list("user_groups"), flag("all")) }
+    val files get() = listOfNotNull(optional("path")?.let { LocalFile(Path.of(it), text("media_type"), width = long("width").toInt()) })
     val level get() = optional("level")?.let { NotifyLevel.valueOf(it.uppercase()) }
     val days get() = list("days").map { DayOfWeek.of(it.toInt() + 1) }.toSet()
     val quietHours get() = QuietHours(clock("start"), clock("end"), text("zone"), days, checkNotNull(level))
@@ -404,6 +441,10 @@ private fun Any.plain(): Any =
         is Page -> entries
         is Entry -> fields()
         is Attachment -> mapOf("id" to id.toULong().toString(), "name" to name, "media_type" to mediaType, "size" to size, "width" to width)
+        is PendingMessage -> fields()
+        is ChatItem.Message -> mapOf("key" to key, "entry" to entry)
+        is ChatItem.Pending -> mapOf("key" to key, "pending" to message)
+        is ChatItem.Gap -> mapOf("key" to key, "gap" to true)
         is Row.Message -> entry
         is Row.NotLoaded -> mapOf("before" to before)
         is IndexedPage -> mapOf("messages" to messages, "next" to next)
@@ -470,6 +511,11 @@ private fun Entry.fields() =
         "pinned_ms" to pinnedAt?.toEpochMilli(),
         "attachments" to attachments,
     )
+
+private fun PendingMessage.fields() =
+    mapOf("id" to id.toULong().toString(), "group" to group, "channel" to channel, "text" to text, "attachments" to attachments) +
+        mapOf("status" to status.javaClass.simpleName.lowercase(), "code" to (status as? SendStatus.Failed)?.error?.code) +
+        mapOf("paths" to localPaths.values.map { it.toString() })
 
 private fun Mention.fields() =
     mapOf("channel" to channel, "position" to place, "sender" to sender) +
