@@ -11,8 +11,10 @@ mod lists;
 mod messages;
 mod moderation;
 mod notifications;
+mod outbox;
 mod peer;
 mod people;
+mod phone;
 mod push;
 mod rate_limits;
 mod reactions;
@@ -229,6 +231,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         reactions::react_and_edit(&cast);
         threads::reply_pin_and_read(&cast);
         files::exchange(&cast);
+        outbox::retry_and_cancel(&cast);
         search::find(&cast);
         moderation::ban_and_report(&cast);
         devices::register(&cast);

@@ -7,6 +7,7 @@ mod files;
 mod json;
 mod moderation;
 mod notifications;
+mod outbox;
 mod reactions;
 mod requests;
 mod search;

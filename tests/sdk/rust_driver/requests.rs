@@ -13,7 +13,7 @@ use throng_client::{
 
 use crate::json::{self, Arguments};
 use crate::streams::Streams;
-use crate::{direct, files, moderation, notifications, reactions, search, threads};
+use crate::{direct, files, moderation, notifications, outbox, reactions, search, threads};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
@@ -26,6 +26,9 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
         return Ok(result);
     }
     if let Some(result) = reactions::handle(client, request).await? {
+        return Ok(result);
+    }
+    if let Some(result) = outbox::handle(client, request).await? {
         return Ok(result);
     }
     if let Some(result) = threads::handle(client, request).await? {

@@ -97,6 +97,7 @@ pub fn sign_out(cast: &Cast) {
     for peer in &cast.peers {
         peer.call("sign_out", &json!({}));
         peer.expect("state", &json!({}), &json!("closed"));
+        peer.call("sign_out_locally", &json!({}));
         back_end_sees(cast, peer, &json!({"devices": []}));
     }
 }
