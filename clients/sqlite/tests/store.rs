@@ -174,7 +174,9 @@ fn compare(kept: &Timeline, shown: &Timeline, log: &Log, at: &str) {
     for held in kept.messages() {
         let since = stale.get(&held.seq.0).map_or(head, |since| since.0);
         let shows = |message: &Entry| (message.body.clone(), message.hole);
-        let mut moments = (since..=head).filter_map(|moment| log.message(held.seq.0, moment));
+        let changes = |moment: &u64| matches!(log.0[*moment as usize - 1], Write::Modify(target) | Write::Recall(target) if target == held.seq.0);
+        let moments = std::iter::once(since).chain((since + 1..=head).filter(changes));
+        let mut moments = moments.filter_map(|moment| log.message(held.seq.0, moment));
         let is_right = moments.any(|message| shows(&message) == shows(held));
         assert!(is_right, "{at}: {held:?} since {since}");
     }
