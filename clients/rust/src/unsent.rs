@@ -91,11 +91,6 @@ impl UnsentMessage {
         self.files.iter().any(|file| file.size == 0)
     }
 
-    /// Whether the message has failed, but may be stored.
-    pub(crate) fn has_unknown_outcome(&self) -> bool {
-        self.failure.as_ref().is_some_and(|error| error.outcome_unknown)
-    }
-
     /// Forgets the attempts so far if `error` proves that they had no effect.
     pub(crate) fn note_outcome(&mut self, error: &RequestError) {
         if !error.outcome_unknown {

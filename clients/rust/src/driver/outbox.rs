@@ -17,7 +17,9 @@ use throng_protocol::ids::{ClientMessageId, MessageId, Position};
 use throng_protocol::message;
 use throng_protocol::session::client::OpId;
 use throng_protocol::vec_map::VecMap;
+use throng_transport::clock::now_ms;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use super::{Answered, Driver, Reply, Shared};
 use crate::client::{Ack, PendingSend};
@@ -27,7 +29,7 @@ use crate::outbox::{CancelOutcome, Outbox, OutboxHandle, PendingMessage, Request
 use crate::store::{LocalStore, StoreError, StoredSend};
 use crate::unsent::UnsentMessage;
 use jobs::{Input, Job};
-use schedule::{Clock, Conditions, Queued, Stage};
+use schedule::{Conditions, Queued, Stage};
 
 /// The maximum number of enqueued messages, failed ones included: more than a person writes offline. `requests_max` bounds `send`.
 const QUEUED_MAX: usize = 500;
@@ -50,8 +52,7 @@ pub(super) struct OutboxDriver {
     dir: Option<Arc<Path>>,
     /// The conditions of the last scheduling pass, and the time of the next.
     conditions: Conditions,
-    due_ms: Option<u64>,
-    clock: Clock,
+    due: Option<Instant>,
 }
 
 impl OutboxDriver {
@@ -75,8 +76,7 @@ impl OutboxDriver {
             uploader,
             dir: store.files_dir().map(Arc::from),
             conditions: Conditions::default(),
-            due_ms: None,
-            clock: Clock::default(),
+            due: None,
         }
     }
 
@@ -140,9 +140,7 @@ impl Driver {
         }
         for mut message in messages {
             if message.written_ms == 0 {
-                message.written_ms = message
-                    .first_attempt_ms
-                    .unwrap_or_else(throng_transport::clock::now_ms);
+                message.written_ms = message.first_attempt_ms.unwrap_or_else(now_ms);
             }
             if message.is_copying() {
                 self.forget(&message);
@@ -233,7 +231,7 @@ impl Driver {
         reply: Answered<ClientMessageId>,
     ) {
         let id = message.id();
-        message.queued_ms = Some(self.outbox.clock.now_ms());
+        message.queued_ms = Some(now_ms());
         match self.admit_enqueued(&message) {
             Err(error) => drop(reply.send(Err(error))),
             Ok(false) => drop(reply.send(Ok(id))),
@@ -244,8 +242,8 @@ impl Driver {
             }
             Ok(true) => {
                 let number = self.outbox.add(message, false);
-                self.track(number, Stage::Copying(reply));
-                self.start_copy(number, sources);
+                self.track(number, Stage::Copying);
+                self.start_copy(number, sources, reply);
             }
         }
         self.advance_outbox();
@@ -386,7 +384,7 @@ impl Driver {
             return Ok(false);
         };
         let mut message = UnsentMessage::clone(&failed);
-        (message.failure, message.queued_ms) = (None, Some(self.outbox.clock.now_ms()));
+        (message.failure, message.queued_ms) = (None, Some(now_ms()));
         self.config.store.save_unsent(&message).map_err(cannot_save)?;
         let stage = Stage::of(&message);
         self.publish(number, message);

@@ -16,6 +16,10 @@ const CLOCK_SKEW_MS: u64 = 600_000;
 const PAGE_ENTRIES: u32 = 300;
 const PAGES_MAX: usize = 100;
 
+/// The text of the failure after [`Lookup::Unknowable`]. It also keeps later runs from repeating the search.
+pub(crate) const UNKNOWABLE: &str =
+    "an earlier attempt may have stored the message, and the history does not show whether it has";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup {
     Stored(Position),
@@ -25,6 +29,12 @@ pub(crate) enum Lookup {
     NotYetStored,
     /// Retention has removed the part of the history that would have the message, or that part is too long.
     Unknowable,
+}
+
+/// Whether a message has failed, and a lookup may find it stored.
+pub(crate) fn is_needed(message: &UnsentMessage) -> bool {
+    let failure = message.failure.as_ref();
+    failure.is_some_and(|error| error.outcome_unknown && error.text != UNKNOWABLE)
 }
 
 /// Looks a message up by its key, within the idempotency window.

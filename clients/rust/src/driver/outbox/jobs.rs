@@ -4,15 +4,14 @@ use std::future::{pending, poll_fn};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::future::{BoxFuture, FutureExt};
 use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::FileId;
+use throng_protocol::ids::{ClientMessageId, FileId};
 use throng_protocol::message::{PrepareUpload, UNSENT};
 
-use super::super::Driver;
+use super::super::{Answered, Driver};
 use super::schedule::{LOOKUPS_MAX, Stage};
 use super::{OutboxDriver, cannot_save, modify};
 use crate::error::RequestError;
@@ -27,9 +26,6 @@ const UPLOADS_MAX: usize = 3;
 
 /// The number of steps in which an upload's progress is published, since each one redraws a row.
 const PROGRESS_STEPS: u64 = 100;
-
-/// The longest sleep, which keeps a distant timer within the range of an `Instant`.
-const SLEEP_MS_MAX: u64 = 24 * 3_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -52,7 +48,7 @@ impl fmt::Debug for Job {
 
 #[derive(Debug)]
 pub(super) enum Outcome {
-    Copied(Result<NewCopies, RequestError>),
+    Copied(Result<NewCopies, RequestError>, Answered<ClientMessageId>),
     /// An error names the file that has failed.
     Uploaded(Result<(), (FileId, TransferError)>),
     LookedUp(Result<Lookup, RequestError>),
@@ -67,12 +63,10 @@ pub(super) enum Input {
 impl OutboxDriver {
     /// Runs the jobs until [`Driver::advance_outbox`] has work. Cancel-safe.
     pub(in super::super) async fn woken(&mut self) {
-        let wait_ms = self
-            .due_ms
-            .map(|due_ms| due_ms.saturating_sub(self.clock.now_ms()));
+        let due = self.due;
         let timer = async {
-            match wait_ms {
-                Some(wait_ms) => tokio::time::sleep(Duration::from_millis(wait_ms.min(SLEEP_MS_MAX))).await,
+            match due {
+                Some(due) => tokio::time::sleep_until(due).await,
                 None => pending().await,
             }
         };
@@ -146,7 +140,12 @@ impl Driver {
         while self.outbox.next_input().is_some() {}
     }
 
-    pub(super) fn start_copy(&mut self, number: u64, sources: Vec<PathBuf>) {
+    pub(super) fn start_copy(
+        &mut self,
+        number: u64,
+        sources: Vec<PathBuf>,
+        reply: Answered<ClientMessageId>,
+    ) {
         let (Some(message), Some(dir)) = (self.outbox.message(number), &self.outbox.dir) else {
             return;
         };
@@ -155,7 +154,10 @@ impl Driver {
             self.config.store.clone(),
             sources.into_iter().zip(targets).collect(),
         );
-        let (kind, work) = (Kind::Copy, copies.map(Outcome::Copied).boxed());
+        let (kind, work) = (
+            Kind::Copy,
+            copies.map(|copies| Outcome::Copied(copies, reply)).boxed(),
+        );
         self.outbox.jobs.push(Job { number, kind, work });
     }
 
@@ -234,17 +236,21 @@ impl Driver {
         };
         self.outbox.reschedule();
         match outcome {
-            Outcome::Copied(copies) => self.copied(number, &message, copies),
-            Outcome::Uploaded(Ok(())) => drop(self.outbox.enter(number, Stage::Ready)),
+            Outcome::Copied(copies, reply) => self.copied(number, &message, copies, reply),
+            Outcome::Uploaded(Ok(())) => self.outbox.enter(number, Stage::Ready),
             Outcome::Uploaded(Err((file, error))) => self.upload_failed(number, &message, file, error),
             Outcome::LookedUp(found) => self.looked_up(number, &message, found),
         }
     }
 
-    fn copied(&mut self, number: u64, message: &UnsentMessage, copies: Result<NewCopies, RequestError>) {
-        let Some(Stage::Copying(reply)) = self.outbox.enter(number, Stage::Uploading) else {
-            return;
-        };
+    fn copied(
+        &mut self,
+        number: u64,
+        message: &UnsentMessage,
+        copies: Result<NewCopies, RequestError>,
+        reply: Answered<ClientMessageId>,
+    ) {
+        self.outbox.enter(number, Stage::Uploading);
         let saved = copies.and_then(|copies| {
             let message = message.with_sizes(&copies.keep());
             self.config.store.save_unsent(&message).map_err(cannot_save)?;
@@ -276,10 +282,9 @@ impl Driver {
             }
             _ => tracing::debug!("an upload has failed and will be retried"),
         }
-        let now_ms = self.outbox.clock.now_ms();
         if let Some(queued) = self.outbox.queued.get_mut(&number) {
             queued.upload_error = Some(error.to_string());
-            queued.back_off(now_ms);
+            queued.back_off();
         }
     }
 
@@ -289,11 +294,11 @@ impl Driver {
     }
 
     fn looked_up(&mut self, number: u64, message: &UnsentMessage, found: Result<Lookup, RequestError>) {
-        let (now_ms, op) = (self.outbox.clock.now_ms(), self.op_of(number));
+        let op = self.op_of(number);
         let Some(queued) = self.outbox.queued.get_mut(&number) else {
             return;
         };
-        queued.back_off(now_ms);
+        queued.back_off();
         let error = match found {
             Ok(Lookup::Stored(position)) => {
                 self.drop_op(number);
@@ -309,19 +314,16 @@ impl Driver {
             }
             Ok(Lookup::NotYetStored) => return,
             Err(error) if error.class != Class::Fatal => return,
-            Err(error) => error,
-            Ok(Lookup::Unknowable) => {
-                let text = "an earlier attempt may have stored the message, and the history no longer shows whether it has";
-                RequestError::refused(Code::RetryTooOld, text)
+            // For example, the user has left the group.
+            Err(_) if message.failure.is_some() => {
+                queued.failures = LOOKUPS_MAX;
+                return;
             }
+            Err(error) => error,
+            Ok(Lookup::Unknowable) => RequestError::refused(Code::RetryTooOld, lookup::UNKNOWABLE),
         };
-        if message.failure.is_none() {
-            self.drop_op(number);
-            self.give_up(number, message, error);
-        }
-        if let Some(queued) = self.outbox.queued.get_mut(&number) {
-            queued.failures = LOOKUPS_MAX;
-        }
+        self.drop_op(number);
+        self.give_up(number, message, error);
     }
 
     /// Takes a message out of the state machine, and ignores the result.

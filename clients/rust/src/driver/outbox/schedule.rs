@@ -3,39 +3,44 @@
 //! One pass over the messages, in the order of writing, derives all of that from their stages. It runs after a change, and when one of
 //! its timers is due.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::ClientMessageId;
 use throng_protocol::session::client::RequestError as MachineError;
+use throng_transport::clock::now_ms;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::super::{Answered, Driver, Reply};
+use super::super::{Driver, Reply};
 use super::OutboxDriver;
 use super::jobs::Input;
 use crate::error::RequestError;
+use crate::outbox::lookup;
 use crate::unsent::UnsentMessage;
 
 /// The retry window if the store sets none: a phone may be offline for a holiday.
 const WINDOW: Duration = Duration::from_secs(30 * 24 * 3_600);
 
+/// The longest retry window, so that its end does not overflow.
+const WINDOW_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
+
 /// How long an upload holds back the later texts of its channel, from the time when it first has a connection.
-const HOLD_MS: u64 = 10_000;
+const HOLD: Duration = Duration::from_secs(10);
 /// The same in the background, where the texts must be sent before the client is suspended.
-const BACKGROUND_HOLD_MS: u64 = 2_000;
+const BACKGROUND_HOLD: Duration = Duration::from_secs(2);
 
 /// The backoff after a failed upload or lookup, which a new connection resets. Each attempt may cost the whole file in mobile data.
-const BACKOFF_MIN_MS: u64 = 1_000;
-const BACKOFF_MAX_MS: u64 = 300_000;
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// The number of lookups of a failed message per connection. They span half a minute, in which a delayed attempt may still arrive.
 pub(super) const LOOKUPS_MAX: u32 = 6;
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     /// Its files are being copied, and `enqueue` has not returned.
-    Copying(Answered<ClientMessageId>),
+    Copying,
     Uploading,
     /// It is sent as soon as no earlier upload holds it back.
     Ready,
@@ -62,21 +67,27 @@ impl Stage {
 pub(super) struct Queued {
     pub(super) stage: Stage,
     /// The end of the retry window.
-    expires_ms: u64,
-    /// When its upload first had a connection; 0 once texts may overtake it.
-    holds_since_ms: Option<u64>,
+    expires: Instant,
+    /// When its upload first had a connection.
+    holds_since: Option<Instant>,
+    /// A `send` has ended the hold early.
+    is_overtaken: bool,
     /// The failed jobs on this connection, and the end of their backoff.
     pub(super) failures: u32,
-    not_before_ms: u64,
+    not_before: Instant,
     /// Why the last upload has failed.
     pub(super) upload_error: Option<String>,
     pub(super) is_second_upload: bool,
 }
 
 impl Queued {
-    pub(super) fn back_off(&mut self, now_ms: u64) {
-        self.not_before_ms = now_ms + BACKOFF_MAX_MS.min(BACKOFF_MIN_MS << self.failures.min(16));
+    pub(super) fn back_off(&mut self) {
+        self.not_before = Instant::now() + BACKOFF_MAX.min(BACKOFF_MIN * (1 << self.failures.min(16)));
         self.failures = self.failures.saturating_add(1);
+    }
+
+    fn reset_backoff(&mut self) {
+        (self.failures, self.not_before) = (0, Instant::now());
     }
 }
 
@@ -90,62 +101,42 @@ pub(super) struct Conditions {
     connection: Option<u32>,
 }
 
-/// Unix milliseconds that advance with the faster of two clocks: tokio's stops while a device sleeps, and the wall clock may be set back.
-#[derive(Debug, Default)]
-pub(super) struct Clock(Option<(Instant, u64)>);
-
-impl Clock {
-    pub(super) fn now_ms(&mut self) -> u64 {
-        let wall_ms = throng_transport::clock::now_ms();
-        let advanced = self
-            .0
-            .map(|(at, then_ms)| then_ms.saturating_add(millis(at.elapsed())));
-        advanced.filter(|now_ms| *now_ms >= wall_ms).unwrap_or_else(|| {
-            self.0 = Some((Instant::now(), wall_ms));
-            wall_ms
-        })
-    }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 impl OutboxDriver {
     pub(super) fn reschedule(&mut self) {
-        self.due_ms = Some(0);
+        self.due = Some(Instant::now());
     }
 
-    /// Whether `at_ms` has come. If not, the next pass runs by then.
-    fn is_due(&mut self, now_ms: u64, at_ms: u64) -> bool {
-        if now_ms < at_ms {
-            self.due_ms = Some(self.due_ms.map_or(at_ms, |due_ms| due_ms.min(at_ms)));
+    /// Whether `at` has come. If not, the next pass runs by then.
+    fn is_due(&mut self, at: Instant) -> bool {
+        let is_due = at <= Instant::now();
+        if !is_due {
+            self.due = Some(self.due.map_or(at, |due| due.min(at)));
         }
-        now_ms >= at_ms
+        is_due
     }
 
-    /// Moves a message to another stage, and returns the previous one.
-    pub(super) fn enter(&mut self, number: u64, stage: Stage) -> Option<Stage> {
+    pub(super) fn enter(&mut self, number: u64, stage: Stage) {
         self.stop_job(number);
         self.reschedule();
-        let queued = self.queued.get_mut(&number)?;
-        if matches!(stage, Stage::Failed) {
-            (queued.failures, queued.not_before_ms) = (0, 0);
+        if let Some(queued) = self.queued.get_mut(&number) {
+            queued.stage = stage;
+            if stage == Stage::Failed {
+                queued.reset_backoff();
+            }
         }
-        Some(std::mem::replace(&mut queued.stage, stage))
     }
 
     /// Lets the texts in the channel of `message` overtake the uploads that precede it.
     pub(super) fn overtake_uploads(&mut self, message: &UnsentMessage) {
         let list = self.list.borrow();
         for (number, queued) in self.queued.iter_mut() {
-            let is_ahead = matches!(queued.stage, Stage::Copying(_) | Stage::Uploading)
+            let is_ahead = matches!(queued.stage, Stage::Copying | Stage::Uploading)
                 && list
                     .messages
                     .get(number)
                     .is_some_and(|other| other.unsent.has_channel_of(message));
-            if is_ahead && queued.holds_since_ms.replace(0) != Some(0) {
-                self.due_ms = Some(0);
+            if is_ahead && !std::mem::replace(&mut queued.is_overtaken, true) {
+                self.due = Some(Instant::now());
             }
         }
     }
@@ -154,7 +145,7 @@ impl OutboxDriver {
         let before = std::mem::replace(&mut self.conditions, conditions);
         if conditions.connection.is_some() && conditions.connection != before.connection {
             for queued in self.queued.values_mut() {
-                (queued.failures, queued.not_before_ms) = (0, 0);
+                queued.reset_backoff();
             }
         }
         if !conditions.wants_link {
@@ -166,35 +157,36 @@ impl OutboxDriver {
     }
 
     /// Whether a message's upload still holds back the later texts of its channel.
-    fn holds_texts(&mut self, number: u64, now_ms: u64) -> bool {
-        let Some(queued) = self.queued.get_mut(&number) else {
+    fn holds_texts(&mut self, number: u64) -> bool {
+        let Some(queued) = self.queued.get_mut(&number).filter(|queued| !queued.is_overtaken) else {
             return false;
         };
         if self.conditions.connection.is_some() {
-            queued.holds_since_ms.get_or_insert(now_ms);
+            queued.holds_since.get_or_insert_with(Instant::now);
         }
-        let hold_ms = if self.conditions.is_foreground {
-            HOLD_MS
+        let hold = if self.conditions.is_foreground {
+            HOLD
         } else {
-            BACKGROUND_HOLD_MS
+            BACKGROUND_HOLD
         };
-        let since_ms = queued.holds_since_ms;
-        since_ms.is_none_or(|since_ms| !self.is_due(now_ms, since_ms + hold_ms))
+        queued.holds_since.is_none_or(|since| !self.is_due(since + hold))
     }
 }
 
 impl Driver {
+    fn window(&self) -> Duration {
+        self.config.store.sends_wait().unwrap_or(WINDOW).min(WINDOW_MAX)
+    }
+
     /// Starts the schedule of a new, restored or retried message.
     pub(super) fn track(&mut self, number: u64, stage: Stage) {
-        let now_ms = self.outbox.clock.now_ms();
-        let queued_ms = self.outbox.message(number).and_then(|message| message.queued_ms);
-        let window_ms = millis(self.config.store.sends_wait().unwrap_or(WINDOW));
         let queued = Queued {
             stage,
-            expires_ms: queued_ms.unwrap_or(now_ms).min(now_ms).saturating_add(window_ms),
-            holds_since_ms: None,
+            expires: Instant::now() + self.window(),
+            holds_since: None,
+            is_overtaken: false,
             failures: 0,
-            not_before_ms: 0,
+            not_before: Instant::now(),
             upload_error: None,
             is_second_upload: false,
         };
@@ -226,18 +218,16 @@ impl Driver {
                 self.outbox.enter(number, Stage::TooOld);
             }
         }
-        if let Some(due_ms) = self.outbox.due_ms
-            && let now_ms = self.outbox.clock.now_ms()
-            && due_ms <= now_ms
-        {
-            self.schedule(now_ms);
+        if self.outbox.due.is_some_and(|due| due <= Instant::now()) {
+            self.schedule();
             has_acted = true;
         }
         has_acted
     }
 
-    fn schedule(&mut self, now_ms: u64) {
-        self.outbox.due_ms = None;
+    fn schedule(&mut self) {
+        self.outbox.due = None;
+        let (window, now_ms) = (self.window(), now_ms());
         let Conditions {
             is_foreground,
             wants_link,
@@ -246,45 +236,43 @@ impl Driver {
         // A suspended client must not write to its store on a timer. It expires its messages when it wakes, before it connects.
         let is_awake = is_foreground || wants_link;
         // One message of each channel with an upload so far, and whether that channel's texts are held back.
-        let mut uploads: Vec<(std::sync::Arc<UnsentMessage>, bool)> = Vec::new();
+        let mut uploads: Vec<(Arc<UnsentMessage>, bool)> = Vec::new();
         for number in Vec::from_iter(self.outbox.queued.keys().copied()) {
             let (Some(message), Some(queued)) =
                 (self.outbox.message(number), self.outbox.queued.get(&number))
             else {
                 continue;
             };
-            let (expires_ms, not_before_ms) = (queued.expires_ms, queued.not_before_ms);
-            let can_expire = is_awake && !matches!(queued.stage, Stage::Copying(_) | Stage::Failed);
+            // Only the wall clock counts earlier runs and the device's sleep, and only tokio's clock cannot be set back.
+            let age = Duration::from_millis(now_ms.saturating_sub(message.queued_ms.unwrap_or(now_ms)));
+            let expires = queued.expires.min(Instant::now() + window.saturating_sub(age));
+            let not_before = queued.not_before;
+            let can_expire = is_awake && !matches!(queued.stage, Stage::Copying | Stage::Failed);
+            let (stage, has_lookups_left) = (queued.stage, queued.failures < LOOKUPS_MAX);
             let earlier = uploads
-                .iter()
-                .position(|(other, _)| other.has_channel_of(&message));
-            let (has_upload, wants_upload, wants_lookup, is_ready) = match queued.stage {
-                Stage::Copying(_) => (true, false, false, false),
-                Stage::Uploading => (true, wants_link && earlier.is_none(), false, false),
-                Stage::Ready => (false, false, false, earlier.is_none_or(|at| !uploads[at].1)),
-                Stage::Sending => (false, false, false, false),
-                Stage::TooOld => (false, false, true, false),
-                Stage::Failed => (
-                    false,
-                    false,
-                    message.has_unknown_outcome() && queued.failures < LOOKUPS_MAX,
-                    false,
-                ),
-            };
-            if can_expire && self.outbox.is_due(now_ms, expires_ms) {
-                self.expire(number, &message);
-            } else if is_ready {
-                self.send_queued(number, &message);
-            } else if wants_lookup && connection.is_some() && self.outbox.is_due(now_ms, not_before_ms) {
-                self.start_lookup(number, message);
-            } else if has_upload {
-                if wants_upload && self.outbox.is_due(now_ms, not_before_ms) {
-                    self.start_upload(number, message.clone());
+                .iter_mut()
+                .find(|(other, _)| other.has_channel_of(&message));
+            match stage {
+                _ if can_expire && self.outbox.is_due(expires) => self.expire(number, &message),
+                Stage::Copying | Stage::Uploading => {
+                    let holds = self.outbox.holds_texts(number);
+                    if let Some((_, is_held)) = earlier {
+                        *is_held |= holds;
+                        continue;
+                    }
+                    uploads.push((message.clone(), holds));
+                    if stage == Stage::Uploading && wants_link && self.outbox.is_due(not_before) {
+                        self.start_upload(number, message);
+                    }
                 }
-                let holds = self.outbox.holds_texts(number, now_ms);
-                match earlier {
-                    Some(at) => uploads[at].1 |= holds,
-                    None => uploads.push((message, holds)),
+                Stage::Ready if earlier.is_some_and(|(_, is_held)| *is_held) => {}
+                Stage::Ready => self.send_queued(number, &message),
+                Stage::Sending => {}
+                Stage::Failed if !has_lookups_left || !lookup::is_needed(&message) => {}
+                Stage::Failed | Stage::TooOld => {
+                    if connection.is_some() && self.outbox.is_due(not_before) {
+                        self.start_lookup(number, message);
+                    }
                 }
             }
         }
