@@ -22,6 +22,8 @@ mod mobile;
 mod net;
 #[path = "sdk/offline.rs"]
 mod offline;
+#[path = "sdk/outbox.rs"]
+mod outbox;
 #[path = "sdk/profiles.rs"]
 mod profiles;
 #[path = "sdk/reactions.rs"]

@@ -4,6 +4,8 @@
 mod inbox;
 #[path = "server/reactions.rs"]
 mod reactions;
+#[path = "server/sends.rs"]
+mod sends;
 #[path = "server/skips.rs"]
 mod skips;
 #[path = "server/threads.rs"]
@@ -45,6 +47,7 @@ pub struct World {
     pub lose_acks: AtomicU32,
     /// The number of upcoming sends that are refused as unavailable.
     pub refuse_sends: AtomicU32,
+    pub sends: Mutex<sends::Sends>,
     /// Entries handed to the transport.
     pub written: AtomicU64,
     /// The idempotency key and `first_attempt_ms` of every received send.
@@ -106,6 +109,7 @@ impl World {
             changed: watch::Sender::new(0),
             lose_acks: AtomicU32::new(0),
             refuse_sends: AtomicU32::new(0),
+            sends: Mutex::default(),
             written: AtomicU64::new(0),
             attempts: Mutex::default(),
             kicked: watch::Sender::new(None),
@@ -203,8 +207,12 @@ impl World {
             .map(|places| places.get(&number).copied().unwrap_or_default())
     }
 
-    /// The last entry at or before a timestamp. In this server, an entry's timestamp equals its seq.
+    /// The last entry at or before a timestamp. In this server, an entry's timestamp equals its seq. A time of its clock before the first
+    /// session precedes all entries.
     fn by_ts(&self, number: ChannelNumber, ts: Ts) -> Seq {
+        if (1..welcome().server_time_ms).contains(&ts.millis()) {
+            return Seq(0);
+        }
         Seq(ts.0.min(self.head(number).0))
     }
 
@@ -354,7 +362,7 @@ impl World {
 }
 
 /// Consumes one injected fault; `false` if none is left.
-fn take(counter: &AtomicU32) -> bool {
+pub fn take(counter: &AtomicU32) -> bool {
     counter
         .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
         .is_ok()
@@ -430,6 +438,8 @@ impl Connection {
             Message::Authenticate(_) if self.edge == "full" => return self.refuse(Code::Overloaded).await,
             Message::Authenticate(_) => self.open_session().await,
             Message::Send(m) => return self.send(m).await,
+            Message::QuerySend(m) => self.answer(self.world.query_send(&m)).await,
+            Message::PrepareUpload(m) => self.answer(self.world.prepare_upload(&m)).await,
             Message::Subscribe(m) => {
                 let place = Place {
                     group: m.group,
@@ -503,41 +513,9 @@ impl Connection {
         if self.world.has_capabilities.load(Ordering::SeqCst) {
             self.answer(Capabilities::all()).await;
         }
-        self.answer(welcome()).await;
-    }
-
-    async fn send(&mut self, send: Send) -> Option<()> {
-        let (id, world) = (send.client_message_id, self.world.clone());
-        world.attempts.lock().unwrap().push((id, send.first_attempt_ms));
-        if take(&world.refuse_sends) {
-            let refusal = Error::new(send.request, Code::Unavailable, "no leader");
-            self.answer(refusal).await;
-            return Some(());
-        }
-        let channel = world.number(&send.group, &send.channel);
-        let known = world.logs.lock().unwrap().sends.get(&(channel, id)).copied();
-        let seq = known.unwrap_or_else(|| {
-            let seq = world.store(channel, "me", id, send.body.clone());
-            world.logs.lock().unwrap().sends.insert((channel, id), seq);
-            world.changed.send_modify(|version| *version += 1);
-            seq
-        });
-        if take(&world.lose_acks) {
-            self.link.close(CLOSE_NORMAL, "lost on purpose");
-            return None;
-        }
-        let (request, repeat) = (send.request, known.is_some());
-        self.answer(Ack {
-            request,
-            channel,
-            epoch: EPOCH,
-            seq,
-            ts: Ts(seq.0),
-            repeat,
-            before: Seq(0),
-        })
-        .await;
-        Some(())
+        let mut welcome = welcome();
+        welcome.server_time_ms += self.world.sends.lock().unwrap().skipped_ms;
+        self.answer(welcome).await;
     }
 
     async fn subscribe(&mut self, request: RequestId, place: Place, options: SubscribeOptions) {
