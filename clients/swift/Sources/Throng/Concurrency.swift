@@ -35,3 +35,12 @@ func cancellable<T: Sendable>(_ call: @escaping @Sendable () async throws -> T) 
     }
     throw CancellationError()
 }
+
+/// Runs a blocking call into the library on neither the main thread nor the cooperative pool, and translates its error.
+func offloaded<T: Sendable>(_ call: @escaping @Sendable () throws -> T) async throws -> T {
+    try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<T, any Error>) in
+        DispatchQueue.global(qos: .userInitiated).async {
+            continuation.resume(with: Result { try translated(call) })
+        }
+    }
+}

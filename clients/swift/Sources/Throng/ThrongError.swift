@@ -2,7 +2,7 @@ import Foundation
 internal import ThrongFFI
 
 /// A failed operation.
-public struct ThrongError: LocalizedError, Sendable {
+public struct ThrongError: LocalizedError, Hashable, Sendable {
     /// A human-readable description.
     public let message: String
     /// The protocol's error code, such as `not_member`, or one of the SDK's own: `timeout`, `closed`, `untrusted`,

@@ -578,6 +578,11 @@ fileprivate struct FfiConverterData: FfiConverterRustBuffer {
 public protocol CallProtocol: AnyObject, Sendable {
     
     /**
+     * Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
+     */
+    func abort() 
+    
+    /**
      * Like [`Self::reply`], for a [`Request`].
      */
     func answer() async throws  -> Answer
@@ -643,6 +648,16 @@ open class Call: CallProtocol, @unchecked Sendable {
 
     
 
+    
+    /**
+     * Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
+     */
+open func abort()  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_call_abort(
+            self.uniffiCloneHandle(),$0
+    )
+}
+}
     
     /**
      * Like [`Self::reply`], for a [`Request`].
@@ -995,9 +1010,19 @@ public protocol ChatProtocol: AnyObject, Sendable {
     func next(version: UInt64?) async throws  -> ChatView
     
     /**
+     * Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
+     */
+    func setPosition(seq: UInt64?) 
+    
+    /**
      * Returns the current snapshot. Fails once the view is closed.
      */
     func shown() throws  -> Shown
+    
+    /**
+     * Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
+     */
+    func reader(pending: Bool)  -> RowReader
     
 }
 /**
@@ -1178,12 +1203,35 @@ open func next(version: UInt64?)async throws  -> ChatView  {
 }
     
     /**
+     * Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
+     */
+open func setPosition(seq: UInt64?)  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_chat_set_position(
+            self.uniffiCloneHandle(),
+        FfiConverterOptionUInt64.lower(seq),$0
+    )
+}
+}
+    
+    /**
      * Returns the current snapshot. Fails once the view is closed.
      */
 open func shown()throws  -> Shown  {
     return try  FfiConverterTypeShown_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_chat_shown(
             self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+    /**
+     * Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
+     */
+open func reader(pending: Bool) -> RowReader  {
+    return try!  FfiConverterTypeRowReader_lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_chat_reader(
+            self.uniffiCloneHandle(),
+        FfiConverterBool.lower(pending),$0
     )
 })
 }
@@ -1244,7 +1292,12 @@ public func FfiConverterTypeChat_lower(_ value: Chat) -> UInt64 {
 public protocol ClientProtocol: AnyObject, Sendable {
     
     /**
-     * Suspends the client when the app moves to the background: notifies the edge and then sends nothing.
+     * Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
+     */
+    func openChat(group: String, channel: String, kind: ViewKind, window: UInt32?) async throws  -> Chat
+    
+    /**
+     * Like `Command::Background`, but not in call order.
      */
     func background() async 
     
@@ -1274,12 +1327,12 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func disconnect() async 
     
     /**
-     * Reconnects immediately, when the app is visible again or woken by a push.
+     * Like `Command::Foreground`, but not in call order.
      */
     func foreground() async throws 
     
     /**
-     * Marks a channel as processed up to a position, where the next run resumes.
+     * Marks a channel as processed up to a position, where the next run resumes. It blocks while it writes to the store.
      */
     func hasDone(group: String, channel: String, place: Place) throws 
     
@@ -1300,14 +1353,19 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func liveReceipts(group: String, channel: String) throws  -> LiveReceipts
     
     /**
-     * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
+     * Like `Command::NetworkChanged`, but not in call order.
      */
     func networkChanged() async throws 
     
     /**
-     * Waits until the session is open. Fails if the client is closed.
+     * Waits until the session is open. Fails if the client is closed, or cannot get a token or trust an edge at its start.
      */
     func opened() async throws 
+    
+    /**
+     * Opens a view of the outbox for one reader.
+     */
+    func outbox()  -> Outbox
     
     /**
      * Receives notices from now on that profiles which this client has read may have changed.
@@ -1336,6 +1394,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func state(last: SessionState?) async  -> SessionState
     
     /**
+     * Describes the damaged store file that was set aside, if there is one.
+     */
+    func storeDamage()  -> String?
+    
+    /**
      * Enqueues a command behind all earlier ones, without blocking. Await the reply on the returned call.
      */
     func submit(command: Command)  -> Call
@@ -1354,6 +1417,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
      * Takes the unacknowledged messages of an earlier run. The first call returns all of them.
      */
     func unsent()  -> [Unsent]
+    
+    /**
+     * Returns the outbox's uploads, which the language must perform.
+     */
+    func uploads()  -> Uploads
     
     /**
      * Returns the authenticated user; before the first session, that of the configuration.
@@ -1421,7 +1489,20 @@ open class Client: ClientProtocol, @unchecked Sendable {
 
     
     /**
-     * Starts connecting and returns immediately.
+     * Starts a client without waiting for the network. It reads the certificates and the store on the caller's thread.
+     */
+public static func `open`(config: Config, options: StartOptions, tokens: Tokens)throws  -> Client  {
+    return try  FfiConverterTypeClient_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_constructor_client_open(
+        FfiConverterTypeConfig_lower(config),
+        FfiConverterTypeStartOptions_lower(options),
+        FfiConverterTypeTokens_lower(tokens),$0
+    )
+})
+}
+    
+    /**
+     * Like `open`, with the default options.
      */
 public static func start(config: Config, tokens: Tokens)throws  -> Client  {
     return try  FfiConverterTypeClient_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
@@ -1449,7 +1530,27 @@ public static func startWithRoots(config: Config, roots: [Data], tokens: Tokens)
 
     
     /**
-     * Suspends the client when the app moves to the background: notifies the edge and then sends nothing.
+     * Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
+     */
+open func openChat(group: String, channel: String, kind: ViewKind, window: UInt32?)async throws  -> Chat  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_client_open_chat(
+                    self.uniffiCloneHandle(),
+                    FfiConverterString.lower(group),FfiConverterString.lower(channel),FfiConverterTypeViewKind_lower(kind),FfiConverterOptionUInt32.lower(window)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_u64,
+            completeFunc: ffi_throng_ffi_rust_future_complete_u64,
+            freeFunc: ffi_throng_ffi_rust_future_free_u64,
+            liftFunc: FfiConverterTypeChat_lift,
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+    /**
+     * Like `Command::Background`, but not in call order.
      */
 open func background()async   {
     return
@@ -1541,7 +1642,7 @@ open func disconnect()async   {
 }
     
     /**
-     * Reconnects immediately, when the app is visible again or woken by a push.
+     * Like `Command::Foreground`, but not in call order.
      */
 open func foreground()async throws   {
     return
@@ -1561,7 +1662,7 @@ open func foreground()async throws   {
 }
     
     /**
-     * Marks a channel as processed up to a position, where the next run resumes.
+     * Marks a channel as processed up to a position, where the next run resumes. It blocks while it writes to the store.
      */
 open func hasDone(group: String, channel: String, place: Place)throws   {try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_has_done(
@@ -1614,7 +1715,7 @@ open func liveReceipts(group: String, channel: String)throws  -> LiveReceipts  {
 }
     
     /**
-     * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
+     * Like `Command::NetworkChanged`, but not in call order.
      */
 open func networkChanged()async throws   {
     return
@@ -1634,7 +1735,7 @@ open func networkChanged()async throws   {
 }
     
     /**
-     * Waits until the session is open. Fails if the client is closed.
+     * Waits until the session is open. Fails if the client is closed, or cannot get a token or trust an edge at its start.
      */
 open func opened()async throws   {
     return
@@ -1651,6 +1752,17 @@ open func opened()async throws   {
             liftFunc: { $0 },
             errorHandler: FfiConverterTypeFailure_lift
         )
+}
+    
+    /**
+     * Opens a view of the outbox for one reader.
+     */
+open func outbox() -> Outbox  {
+    return try!  FfiConverterTypeOutbox_lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_client_outbox(
+            self.uniffiCloneHandle(),$0
+    )
+})
 }
     
     /**
@@ -1739,6 +1851,17 @@ open func state(last: SessionState?)async  -> SessionState  {
 }
     
     /**
+     * Describes the damaged store file that was set aside, if there is one.
+     */
+open func storeDamage() -> String?  {
+    return try!  FfiConverterOptionString.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_client_store_damage(
+            self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+    /**
      * Enqueues a command behind all earlier ones, without blocking. Await the reply on the returned call.
      */
 open func submit(command: Command) -> Call  {
@@ -1787,6 +1910,17 @@ open func transport() -> Transport?  {
 open func unsent() -> [Unsent]  {
     return try!  FfiConverterSequenceTypeUnsent.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_unsent(
+            self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+    /**
+     * Returns the outbox's uploads, which the language must perform.
+     */
+open func uploads() -> Uploads  {
+    return try!  FfiConverterTypeUploads_lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_client_uploads(
             self.uniffiCloneHandle(),$0
     )
 })
@@ -2423,6 +2557,161 @@ public func FfiConverterTypeNotices_lower(_ value: Notices) -> UInt64 {
 
 
 /**
+ * A live view of the outbox, for one reader. It does not keep its client open.
+ */
+public protocol OutboxProtocol: AnyObject, Sendable {
+    
+    /**
+     * Closes the view, and wakes any pending `next`.
+     */
+    func end() 
+    
+    /**
+     * Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
+     * closed. Cancel-safe.
+     */
+    func next(version: UInt64?) async  -> OutboxView?
+    
+}
+/**
+ * A live view of the outbox, for one reader. It does not keep its client open.
+ */
+open class Outbox: OutboxProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_outbox(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_outbox(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Closes the view, and wakes any pending `next`.
+     */
+open func end()  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_outbox_end(
+            self.uniffiCloneHandle(),$0
+    )
+}
+}
+    
+    /**
+     * Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
+     * closed. Cancel-safe.
+     */
+open func next(version: UInt64?)async  -> OutboxView?  {
+    return
+        try!  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_outbox_next(
+                    self.uniffiCloneHandle(),
+                    FfiConverterOptionUInt64.lower(version)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterOptionTypeOutboxView.lift,
+            errorHandler: nil
+            
+        )
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeOutbox: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = Outbox
+
+    public static func lift(_ handle: UInt64) throws -> Outbox {
+        return Outbox(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: Outbox) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Outbox {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: Outbox, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOutbox_lift(_ handle: UInt64) throws -> Outbox {
+    return try FfiConverterTypeOutbox.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOutbox_lower(_ value: Outbox) -> UInt64 {
+    return FfiConverterTypeOutbox.lower(value)
+}
+
+
+
+
+
+
+/**
  * A guard during which the library's threads are paused.
  */
 public protocol PausedProtocol: AnyObject, Sendable {
@@ -2542,6 +2831,145 @@ public func FfiConverterTypePaused_lift(_ handle: UInt64) throws -> Paused {
 #endif
 public func FfiConverterTypePaused_lower(_ value: Paused) -> UInt64 {
     return FfiConverterTypePaused.lower(value)
+}
+
+
+
+
+
+
+/**
+ * One reader of a chat's rows.
+ */
+public protocol RowReaderProtocol: AnyObject, Sendable {
+    
+    /**
+     * Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
+     * An error is final. Cancel-safe.
+     */
+    func next(applied: UInt64) async throws  -> RowDiff
+    
+}
+/**
+ * One reader of a chat's rows.
+ */
+open class RowReader: RowReaderProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_rowreader(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_rowreader(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
+     * An error is final. Cancel-safe.
+     */
+open func next(applied: UInt64)async throws  -> RowDiff  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_rowreader_next(
+                    self.uniffiCloneHandle(),
+                    FfiConverterUInt64.lower(applied)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRowDiff_lift,
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRowReader: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = RowReader
+
+    public static func lift(_ handle: UInt64) throws -> RowReader {
+        return RowReader(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: RowReader) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RowReader {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: RowReader, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowReader_lift(_ handle: UInt64) throws -> RowReader {
+    return try FfiConverterTypeRowReader.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowReader_lower(_ value: RowReader) -> UInt64 {
+    return FfiConverterTypeRowReader.lower(value)
 }
 
 
@@ -3146,6 +3574,330 @@ public func FfiConverterTypeUnsent_lift(_ handle: UInt64) throws -> Unsent {
 #endif
 public func FfiConverterTypeUnsent_lower(_ value: Unsent) -> UInt64 {
     return FfiConverterTypeUnsent.lower(value)
+}
+
+
+
+
+
+
+/**
+ * One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
+ */
+public protocol UploadProtocol: AnyObject, Sendable {
+    
+    /**
+     * Waits until the upload is finished, or the outbox has cancelled it.
+     */
+    func ended() async 
+    
+    /**
+     * Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
+     */
+    func finish(error: String?) 
+    
+    /**
+     * Reports the number of bytes sent so far.
+     */
+    func progress(sent: UInt64) 
+    
+    /**
+     * Returns the request to send.
+     */
+    func request()  -> UploadRequest
+    
+}
+/**
+ * One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
+ */
+open class Upload: UploadProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_upload(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_upload(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Waits until the upload is finished, or the outbox has cancelled it.
+     */
+open func ended()async   {
+    return
+        try!  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_upload_ended(
+                    self.uniffiCloneHandle()
+                    
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_void,
+            completeFunc: ffi_throng_ffi_rust_future_complete_void,
+            freeFunc: ffi_throng_ffi_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: nil
+            
+        )
+}
+    
+    /**
+     * Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
+     */
+open func finish(error: String?)  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_upload_finish(
+            self.uniffiCloneHandle(),
+        FfiConverterOptionString.lower(error),$0
+    )
+}
+}
+    
+    /**
+     * Reports the number of bytes sent so far.
+     */
+open func progress(sent: UInt64)  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_upload_progress(
+            self.uniffiCloneHandle(),
+        FfiConverterUInt64.lower(sent),$0
+    )
+}
+}
+    
+    /**
+     * Returns the request to send.
+     */
+open func request() -> UploadRequest  {
+    return try!  FfiConverterTypeUploadRequest_lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_upload_request(
+            self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeUpload: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = Upload
+
+    public static func lift(_ handle: UInt64) throws -> Upload {
+        return Upload(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: Upload) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Upload {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: Upload, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUpload_lift(_ handle: UInt64) throws -> Upload {
+    return try FfiConverterTypeUpload.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUpload_lower(_ value: Upload) -> UInt64 {
+    return FfiConverterTypeUpload.lower(value)
+}
+
+
+
+
+
+
+/**
+ * The uploads of one client. It does not keep that client open.
+ */
+public protocol UploadsProtocol: AnyObject, Sendable {
+    
+    /**
+     * Returns the next upload to start, or nothing once the client is closed.
+     */
+    func next() async  -> Upload?
+    
+}
+/**
+ * The uploads of one client. It does not keep that client open.
+ */
+open class Uploads: UploadsProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_uploads(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_uploads(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Returns the next upload to start, or nothing once the client is closed.
+     */
+open func next()async  -> Upload?  {
+    return
+        try!  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_uploads_next(
+                    self.uniffiCloneHandle()
+                    
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterOptionTypeUpload.lift,
+            errorHandler: nil
+            
+        )
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeUploads: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = Uploads
+
+    public static func lift(_ handle: UInt64) throws -> Uploads {
+        return Uploads(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: Uploads) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Uploads {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: Uploads, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUploads_lift(_ handle: UInt64) throws -> Uploads {
+    return try FfiConverterTypeUploads.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUploads_lower(_ value: Uploads) -> UInt64 {
+    return FfiConverterTypeUploads.lower(value)
 }
 
 
@@ -4587,6 +5339,75 @@ public func FfiConverterTypeHeading_lower(_ value: Heading) -> RustBuffer {
 
 
 /**
+ * A row with its identity.
+ */
+public struct KeyedRow: Equatable, Hashable {
+    /**
+     * Unique among the rows. A pending message passes it on to its stored message.
+     */
+    public let key: String
+    /**
+     * What to display.
+     */
+    public let content: RowContent
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Unique among the rows. A pending message passes it on to its stored message.
+         */key: String, 
+        /**
+         * What to display.
+         */content: RowContent) {
+        self.key = key
+        self.content = content
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension KeyedRow: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeKeyedRow: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> KeyedRow {
+        return
+            try KeyedRow(
+                key: FfiConverterString.read(from: &buf), 
+                content: FfiConverterTypeRowContent.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: KeyedRow, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.key, into: &buf)
+        FfiConverterTypeRowContent.write(value.content, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeKeyedRow_lift(_ buf: RustBuffer) throws -> KeyedRow {
+    return try FfiConverterTypeKeyedRow.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeKeyedRow_lower(_ value: KeyedRow) -> RustBuffer {
+    return FfiConverterTypeKeyedRow.lower(value)
+}
+
+
+/**
  * The preview of a channel's last message.
  */
 public struct Last: Equatable, Hashable {
@@ -5232,6 +6053,87 @@ public func FfiConverterTypeListedDevice_lower(_ value: ListedDevice) -> RustBuf
 
 
 /**
+ * A file on this device, which the outbox copies and uploads.
+ */
+public struct LocalFile: Equatable, Hashable {
+    public let path: String
+    public let mediaType: String
+    public let name: String?
+    public let width: UInt32
+    public let height: UInt32
+    public let durationMs: UInt64
+    public let thumbnailPath: String?
+    public let thumbnailMediaType: String
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(path: String, mediaType: String, name: String?, width: UInt32, height: UInt32, durationMs: UInt64, thumbnailPath: String?, thumbnailMediaType: String) {
+        self.path = path
+        self.mediaType = mediaType
+        self.name = name
+        self.width = width
+        self.height = height
+        self.durationMs = durationMs
+        self.thumbnailPath = thumbnailPath
+        self.thumbnailMediaType = thumbnailMediaType
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension LocalFile: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeLocalFile: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> LocalFile {
+        return
+            try LocalFile(
+                path: FfiConverterString.read(from: &buf), 
+                mediaType: FfiConverterString.read(from: &buf), 
+                name: FfiConverterOptionString.read(from: &buf), 
+                width: FfiConverterUInt32.read(from: &buf), 
+                height: FfiConverterUInt32.read(from: &buf), 
+                durationMs: FfiConverterUInt64.read(from: &buf), 
+                thumbnailPath: FfiConverterOptionString.read(from: &buf), 
+                thumbnailMediaType: FfiConverterString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: LocalFile, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.path, into: &buf)
+        FfiConverterString.write(value.mediaType, into: &buf)
+        FfiConverterOptionString.write(value.name, into: &buf)
+        FfiConverterUInt32.write(value.width, into: &buf)
+        FfiConverterUInt32.write(value.height, into: &buf)
+        FfiConverterUInt64.write(value.durationMs, into: &buf)
+        FfiConverterOptionString.write(value.thumbnailPath, into: &buf)
+        FfiConverterString.write(value.thumbnailMediaType, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLocalFile_lift(_ buf: RustBuffer) throws -> LocalFile {
+    return try FfiConverterTypeLocalFile.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLocalFile_lower(_ value: LocalFile) -> RustBuffer {
+    return FfiConverterTypeLocalFile.lower(value)
+}
+
+
+/**
  * A log entry: a message, or a change to one.
  */
 public struct LogEntry: Equatable, Hashable {
@@ -5557,6 +6459,85 @@ public func FfiConverterTypeLogEntry_lift(_ buf: RustBuffer) throws -> LogEntry 
 #endif
 public func FfiConverterTypeLogEntry_lower(_ value: LogEntry) -> RustBuffer {
     return FfiConverterTypeLogEntry.lower(value)
+}
+
+
+/**
+ * A log line. It contains neither tokens nor message texts.
+ */
+public struct LogRecord: Equatable, Hashable {
+    /**
+     * The severity.
+     */
+    public let level: LogLevel
+    /**
+     * The module that has written it.
+     */
+    public let target: String
+    /**
+     * The text, followed by fields as `name=value`.
+     */
+    public let message: String
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The severity.
+         */level: LogLevel, 
+        /**
+         * The module that has written it.
+         */target: String, 
+        /**
+         * The text, followed by fields as `name=value`.
+         */message: String) {
+        self.level = level
+        self.target = target
+        self.message = message
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension LogRecord: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeLogRecord: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> LogRecord {
+        return
+            try LogRecord(
+                level: FfiConverterTypeLogLevel.read(from: &buf), 
+                target: FfiConverterString.read(from: &buf), 
+                message: FfiConverterString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: LogRecord, into buf: inout [UInt8]) {
+        FfiConverterTypeLogLevel.write(value.level, into: &buf)
+        FfiConverterString.write(value.target, into: &buf)
+        FfiConverterString.write(value.message, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLogRecord_lift(_ buf: RustBuffer) throws -> LogRecord {
+    return try FfiConverterTypeLogRecord.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLogRecord_lower(_ value: LogRecord) -> RustBuffer {
+    return FfiConverterTypeLogRecord.lower(value)
 }
 
 
@@ -6283,6 +7264,75 @@ public func FfiConverterTypeNotifySetting_lower(_ value: NotifySetting) -> RustB
 
 
 /**
+ * A snapshot of the outbox.
+ */
+public struct OutboxView: Equatable, Hashable {
+    /**
+     * Grows with every update.
+     */
+    public let version: UInt64
+    /**
+     * The messages, in the order of writing.
+     */
+    public let messages: [PendingMessage]
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Grows with every update.
+         */version: UInt64, 
+        /**
+         * The messages, in the order of writing.
+         */messages: [PendingMessage]) {
+        self.version = version
+        self.messages = messages
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension OutboxView: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeOutboxView: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> OutboxView {
+        return
+            try OutboxView(
+                version: FfiConverterUInt64.read(from: &buf), 
+                messages: FfiConverterSequenceTypePendingMessage.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: OutboxView, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.version, into: &buf)
+        FfiConverterSequenceTypePendingMessage.write(value.messages, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOutboxView_lift(_ buf: RustBuffer) throws -> OutboxView {
+    return try FfiConverterTypeOutboxView.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOutboxView_lower(_ value: OutboxView) -> RustBuffer {
+    return FfiConverterTypeOutboxView.lower(value)
+}
+
+
+/**
  * A message to send.
  */
 public struct Outgoing: Equatable, Hashable {
@@ -6547,6 +7597,165 @@ public func FfiConverterTypePage_lift(_ buf: RustBuffer) throws -> Page {
 #endif
 public func FfiConverterTypePage_lower(_ value: Page) -> RustBuffer {
     return FfiConverterTypePage.lower(value)
+}
+
+
+/**
+ * A message in the outbox.
+ */
+public struct PendingMessage: Equatable, Hashable {
+    /**
+     * The destination group.
+     */
+    public let group: String
+    /**
+     * The destination channel.
+     */
+    public let channel: String
+    /**
+     * The idempotency key.
+     */
+    public let id: UInt64
+    /**
+     * When the user wrote it, in Unix milliseconds by this device's clock.
+     */
+    public let createdMs: UInt64
+    /**
+     * The body.
+     */
+    public let body: Data
+    /**
+     * The application-defined content type; empty for none.
+     */
+    public let contentType: String
+    /**
+     * The quoted message.
+     */
+    public let quote: Quote?
+    /**
+     * For a reply in a thread: its root.
+     */
+    public let threadRoot: Place?
+    /**
+     * The message's files, including those that are not uploaded yet.
+     */
+    public let attachments: [Attachment]
+    /**
+     * The paths of the outbox's copies, by the id of an attachment or thumbnail.
+     */
+    public let localPaths: [UInt64: String]
+    /**
+     * How far it has got.
+     */
+    public let status: SendStatus
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The destination group.
+         */group: String, 
+        /**
+         * The destination channel.
+         */channel: String, 
+        /**
+         * The idempotency key.
+         */id: UInt64, 
+        /**
+         * When the user wrote it, in Unix milliseconds by this device's clock.
+         */createdMs: UInt64, 
+        /**
+         * The body.
+         */body: Data, 
+        /**
+         * The application-defined content type; empty for none.
+         */contentType: String, 
+        /**
+         * The quoted message.
+         */quote: Quote?, 
+        /**
+         * For a reply in a thread: its root.
+         */threadRoot: Place?, 
+        /**
+         * The message's files, including those that are not uploaded yet.
+         */attachments: [Attachment], 
+        /**
+         * The paths of the outbox's copies, by the id of an attachment or thumbnail.
+         */localPaths: [UInt64: String], 
+        /**
+         * How far it has got.
+         */status: SendStatus) {
+        self.group = group
+        self.channel = channel
+        self.id = id
+        self.createdMs = createdMs
+        self.body = body
+        self.contentType = contentType
+        self.quote = quote
+        self.threadRoot = threadRoot
+        self.attachments = attachments
+        self.localPaths = localPaths
+        self.status = status
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension PendingMessage: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypePendingMessage: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> PendingMessage {
+        return
+            try PendingMessage(
+                group: FfiConverterString.read(from: &buf), 
+                channel: FfiConverterString.read(from: &buf), 
+                id: FfiConverterUInt64.read(from: &buf), 
+                createdMs: FfiConverterUInt64.read(from: &buf), 
+                body: FfiConverterData.read(from: &buf), 
+                contentType: FfiConverterString.read(from: &buf), 
+                quote: FfiConverterOptionTypeQuote.read(from: &buf), 
+                threadRoot: FfiConverterOptionTypePlace.read(from: &buf), 
+                attachments: FfiConverterSequenceTypeAttachment.read(from: &buf), 
+                localPaths: FfiConverterDictionaryUInt64String.read(from: &buf), 
+                status: FfiConverterTypeSendStatus.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: PendingMessage, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.group, into: &buf)
+        FfiConverterString.write(value.channel, into: &buf)
+        FfiConverterUInt64.write(value.id, into: &buf)
+        FfiConverterUInt64.write(value.createdMs, into: &buf)
+        FfiConverterData.write(value.body, into: &buf)
+        FfiConverterString.write(value.contentType, into: &buf)
+        FfiConverterOptionTypeQuote.write(value.quote, into: &buf)
+        FfiConverterOptionTypePlace.write(value.threadRoot, into: &buf)
+        FfiConverterSequenceTypeAttachment.write(value.attachments, into: &buf)
+        FfiConverterDictionaryUInt64String.write(value.localPaths, into: &buf)
+        FfiConverterTypeSendStatus.write(value.status, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypePendingMessage_lift(_ buf: RustBuffer) throws -> PendingMessage {
+    return try FfiConverterTypePendingMessage.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypePendingMessage_lower(_ value: PendingMessage) -> RustBuffer {
+    return FfiConverterTypePendingMessage.lower(value)
 }
 
 
@@ -7589,6 +8798,154 @@ public func FfiConverterTypeRights_lower(_ value: Rights) -> RustBuffer {
 
 
 /**
+ * The changes to a reader's rows.
+ */
+public struct RowDiff: Equatable, Hashable {
+    /**
+     * The ordinal, starting at 1.
+     */
+    public let number: UInt64
+    /**
+     * Ascending. Apply all of them in this order before drawing.
+     */
+    public let splices: [RowSplice]
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The ordinal, starting at 1.
+         */number: UInt64, 
+        /**
+         * Ascending. Apply all of them in this order before drawing.
+         */splices: [RowSplice]) {
+        self.number = number
+        self.splices = splices
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension RowDiff: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRowDiff: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RowDiff {
+        return
+            try RowDiff(
+                number: FfiConverterUInt64.read(from: &buf), 
+                splices: FfiConverterSequenceTypeRowSplice.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: RowDiff, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.number, into: &buf)
+        FfiConverterSequenceTypeRowSplice.write(value.splices, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowDiff_lift(_ buf: RustBuffer) throws -> RowDiff {
+    return try FfiConverterTypeRowDiff.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowDiff_lower(_ value: RowDiff) -> RustBuffer {
+    return FfiConverterTypeRowDiff.lower(value)
+}
+
+
+/**
+ * The replacement of a range of rows.
+ */
+public struct RowSplice: Equatable, Hashable {
+    /**
+     * The start of the range, after the earlier splices of the diff.
+     */
+    public let index: UInt32
+    /**
+     * The length of the range.
+     */
+    public let removed: UInt32
+    /**
+     * The rows that take its place.
+     */
+    public let inserted: [KeyedRow]
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The start of the range, after the earlier splices of the diff.
+         */index: UInt32, 
+        /**
+         * The length of the range.
+         */removed: UInt32, 
+        /**
+         * The rows that take its place.
+         */inserted: [KeyedRow]) {
+        self.index = index
+        self.removed = removed
+        self.inserted = inserted
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension RowSplice: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRowSplice: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RowSplice {
+        return
+            try RowSplice(
+                index: FfiConverterUInt32.read(from: &buf), 
+                removed: FfiConverterUInt32.read(from: &buf), 
+                inserted: FfiConverterSequenceTypeKeyedRow.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: RowSplice, into buf: inout [UInt8]) {
+        FfiConverterUInt32.write(value.index, into: &buf)
+        FfiConverterUInt32.write(value.removed, into: &buf)
+        FfiConverterSequenceTypeKeyedRow.write(value.inserted, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowSplice_lift(_ buf: RustBuffer) throws -> RowSplice {
+    return try FfiConverterTypeRowSplice.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowSplice_lower(_ value: RowSplice) -> RustBuffer {
+    return FfiConverterTypeRowSplice.lower(value)
+}
+
+
+/**
  * A message that a search has found.
  */
 public struct SearchHit: Equatable, Hashable {
@@ -8174,6 +9531,105 @@ public func FfiConverterTypeSkip_lower(_ value: Skip) -> RustBuffer {
 
 
 /**
+ * The options of a client that [`Config`] lacks.
+ */
+public struct StartOptions: Equatable, Hashable {
+    /**
+     * Starts suspended, as after `Command::Background`.
+     */
+    public let inBackground: Bool
+    /**
+     * The CA certificates in PEM, or one in DER, in place of the file in the configuration.
+     */
+    public let ca: Data?
+    /**
+     * The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
+     */
+    public let systemRoots: [Data]?
+    /**
+     * An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
+     */
+    public let proxy: String?
+    /**
+     * Only reads the store, which must exist, and does not send its outbox.
+     */
+    public let readOnly: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Starts suspended, as after `Command::Background`.
+         */inBackground: Bool = false, 
+        /**
+         * The CA certificates in PEM, or one in DER, in place of the file in the configuration.
+         */ca: Data? = nil, 
+        /**
+         * The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
+         */systemRoots: [Data]? = nil, 
+        /**
+         * An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
+         */proxy: String? = nil, 
+        /**
+         * Only reads the store, which must exist, and does not send its outbox.
+         */readOnly: Bool = false) {
+        self.inBackground = inBackground
+        self.ca = ca
+        self.systemRoots = systemRoots
+        self.proxy = proxy
+        self.readOnly = readOnly
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension StartOptions: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeStartOptions: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> StartOptions {
+        return
+            try StartOptions(
+                inBackground: FfiConverterBool.read(from: &buf), 
+                ca: FfiConverterOptionData.read(from: &buf), 
+                systemRoots: FfiConverterOptionSequenceData.read(from: &buf), 
+                proxy: FfiConverterOptionString.read(from: &buf), 
+                readOnly: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: StartOptions, into buf: inout [UInt8]) {
+        FfiConverterBool.write(value.inBackground, into: &buf)
+        FfiConverterOptionData.write(value.ca, into: &buf)
+        FfiConverterOptionSequenceData.write(value.systemRoots, into: &buf)
+        FfiConverterOptionString.write(value.proxy, into: &buf)
+        FfiConverterBool.write(value.readOnly, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeStartOptions_lift(_ buf: RustBuffer) throws -> StartOptions {
+    return try FfiConverterTypeStartOptions.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeStartOptions_lower(_ value: StartOptions) -> RustBuffer {
+    return FfiConverterTypeStartOptions.lower(value)
+}
+
+
+/**
  * The published summary of a message's replies.
  */
 public struct ThreadSummary: Equatable, Hashable {
@@ -8318,6 +9774,95 @@ public func FfiConverterTypeUnread_lift(_ buf: RustBuffer) throws -> Unread {
 #endif
 public func FfiConverterTypeUnread_lower(_ value: Unread) -> RustBuffer {
     return FfiConverterTypeUnread.lower(value)
+}
+
+
+/**
+ * The request of an [`Upload`].
+ */
+public struct UploadRequest: Equatable, Hashable {
+    /**
+     * A presigned URL.
+     */
+    public let url: String
+    /**
+     * The headers to send, besides `size` as `Content-Length`.
+     */
+    public let headers: [String: String]
+    /**
+     * The file to send.
+     */
+    public let path: String
+    /**
+     * Its size in bytes.
+     */
+    public let size: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * A presigned URL.
+         */url: String, 
+        /**
+         * The headers to send, besides `size` as `Content-Length`.
+         */headers: [String: String], 
+        /**
+         * The file to send.
+         */path: String, 
+        /**
+         * Its size in bytes.
+         */size: UInt64) {
+        self.url = url
+        self.headers = headers
+        self.path = path
+        self.size = size
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension UploadRequest: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeUploadRequest: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> UploadRequest {
+        return
+            try UploadRequest(
+                url: FfiConverterString.read(from: &buf), 
+                headers: FfiConverterDictionaryStringString.read(from: &buf), 
+                path: FfiConverterString.read(from: &buf), 
+                size: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: UploadRequest, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.url, into: &buf)
+        FfiConverterDictionaryStringString.write(value.headers, into: &buf)
+        FfiConverterString.write(value.path, into: &buf)
+        FfiConverterUInt64.write(value.size, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUploadRequest_lift(_ buf: RustBuffer) throws -> UploadRequest {
+    return try FfiConverterTypeUploadRequest.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUploadRequest_lower(_ value: UploadRequest) -> RustBuffer {
+    return FfiConverterTypeUploadRequest.lower(value)
 }
 
 // Note that we don't yet support `indirect` for enums.
@@ -8538,6 +10083,102 @@ public func FfiConverterTypeAnswer_lower(_ value: Answer) -> RustBuffer {
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
 /**
+ * The result of cancelling a pending message.
+ */
+
+public enum CancelOutcome: Equatable, Hashable {
+    
+    /**
+     * The message will never be stored.
+     */
+    case cancelled
+    /**
+     * It was too late: the message is stored.
+     */
+    case stored
+    /**
+     * There are no further attempts, but an earlier one may have arrived.
+     */
+    case mayBeStored
+    /**
+     * The outbox has no such message.
+     */
+    case notFound
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension CancelOutcome: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeCancelOutcome: FfiConverterRustBuffer {
+    typealias SwiftType = CancelOutcome
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> CancelOutcome {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .cancelled
+        
+        case 2: return .stored
+        
+        case 3: return .mayBeStored
+        
+        case 4: return .notFound
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: CancelOutcome, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .cancelled:
+            writeInt(&buf, Int32(1))
+        
+        
+        case .stored:
+            writeInt(&buf, Int32(2))
+        
+        
+        case .mayBeStored:
+            writeInt(&buf, Int32(3))
+        
+        
+        case .notFound:
+            writeInt(&buf, Int32(4))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeCancelOutcome_lift(_ buf: RustBuffer) throws -> CancelOutcome {
+    return try FfiConverterTypeCancelOutcome.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeCancelOutcome_lower(_ value: CancelOutcome) -> RustBuffer {
+    return FfiConverterTypeCancelOutcome.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
  * A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
  */
 
@@ -8665,6 +10306,11 @@ public enum ChannelCommand: Equatable, Hashable {
      */
     case prepareUpload(id: UInt64, size: UInt64, mediaType: String
     )
+    /**
+     * Puts a message and copies of its files into the outbox. Reply: `Enqueued`.
+     */
+    case enqueue(outgoing: Outgoing, files: [LocalFile]
+    )
 
 
 
@@ -8754,6 +10400,9 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
         case 25: return .readReceipts
         
         case 26: return .prepareUpload(id: try FfiConverterUInt64.read(from: &buf), size: try FfiConverterUInt64.read(from: &buf), mediaType: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 27: return .enqueue(outgoing: try FfiConverterTypeOutgoing.read(from: &buf), files: try FfiConverterSequenceTypeLocalFile.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -8899,6 +10548,12 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
             FfiConverterUInt64.write(id, into: &buf)
             FfiConverterUInt64.write(size, into: &buf)
             FfiConverterString.write(mediaType, into: &buf)
+            
+        
+        case let .enqueue(outgoing,files):
+            writeInt(&buf, Int32(27))
+            FfiConverterTypeOutgoing.write(outgoing, into: &buf)
+            FfiConverterSequenceTypeLocalFile.write(files, into: &buf)
             
         }
     }
@@ -9112,6 +10767,52 @@ public enum Command: Equatable, Hashable {
      */
     case search(group: String, query: SearchQuery
     )
+    /**
+     * Gives pending messages a few seconds, and then releases the socket and the store.
+     */
+    case background
+    /**
+     * Reconnects immediately.
+     */
+    case foreground
+    /**
+     * Migrates the connection, or reconnects a WebSocket.
+     */
+    case networkChanged
+    /**
+     * Stops or resumes all attempts to connect.
+     */
+    case setNetworkAvailable(available: Bool
+    )
+    /**
+     * Holds a connection until no message is pending, the timeout has passed or the call is released. Reply: `Counted`, with the
+     * number still pending.
+     */
+    case flush(timeoutMs: UInt64
+    )
+    /**
+     * Sends a failed message of the outbox again. Reply: `Retried`.
+     */
+    case retrySend(id: UInt64
+    )
+    /**
+     * Removes a message from the outbox. Reply: `Cancelled`.
+     */
+    case cancelSend(id: UInt64
+    )
+    /**
+     * Reads a profile from the local store alone. Reply: `FoundProfiles`.
+     */
+    case storedProfile(user: String
+    )
+    /**
+     * Empties the store of a closed client, as the last step of a sign-out. It logs a failure, and leaves an empty file.
+     */
+    case clearStore
+    /**
+     * Closes the client, and deletes its store with all side files.
+     */
+    case eraseStore
 
 
 
@@ -9189,6 +10890,31 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         
         case 21: return .search(group: try FfiConverterString.read(from: &buf), query: try FfiConverterTypeSearchQuery.read(from: &buf)
         )
+        
+        case 22: return .background
+        
+        case 23: return .foreground
+        
+        case 24: return .networkChanged
+        
+        case 25: return .setNetworkAvailable(available: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 26: return .flush(timeoutMs: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 27: return .retrySend(id: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 28: return .cancelSend(id: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 29: return .storedProfile(user: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 30: return .clearStore
+        
+        case 31: return .eraseStore
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9308,6 +11034,51 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
             FfiConverterString.write(group, into: &buf)
             FfiConverterTypeSearchQuery.write(query, into: &buf)
             
+        
+        case .background:
+            writeInt(&buf, Int32(22))
+        
+        
+        case .foreground:
+            writeInt(&buf, Int32(23))
+        
+        
+        case .networkChanged:
+            writeInt(&buf, Int32(24))
+        
+        
+        case let .setNetworkAvailable(available):
+            writeInt(&buf, Int32(25))
+            FfiConverterBool.write(available, into: &buf)
+            
+        
+        case let .flush(timeoutMs):
+            writeInt(&buf, Int32(26))
+            FfiConverterUInt64.write(timeoutMs, into: &buf)
+            
+        
+        case let .retrySend(id):
+            writeInt(&buf, Int32(27))
+            FfiConverterUInt64.write(id, into: &buf)
+            
+        
+        case let .cancelSend(id):
+            writeInt(&buf, Int32(28))
+            FfiConverterUInt64.write(id, into: &buf)
+            
+        
+        case let .storedProfile(user):
+            writeInt(&buf, Int32(29))
+            FfiConverterString.write(user, into: &buf)
+            
+        
+        case .clearStore:
+            writeInt(&buf, Int32(30))
+        
+        
+        case .eraseStore:
+            writeInt(&buf, Int32(31))
+        
         }
     }
 }
@@ -10130,6 +11901,102 @@ public func FfiConverterTypeGroupCommand_lower(_ value: GroupCommand) -> RustBuf
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
 /**
+ * The severity of a log record.
+ */
+
+public enum LogLevel: Equatable, Hashable {
+    
+    /**
+     * A failure that may have lost local data.
+     */
+    case error
+    /**
+     * A failure that the client works around.
+     */
+    case warning
+    /**
+     * A change of the connection.
+     */
+    case info
+    /**
+     * A detail for troubleshooting.
+     */
+    case debug
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension LogLevel: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeLogLevel: FfiConverterRustBuffer {
+    typealias SwiftType = LogLevel
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> LogLevel {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .error
+        
+        case 2: return .warning
+        
+        case 3: return .info
+        
+        case 4: return .debug
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: LogLevel, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .error:
+            writeInt(&buf, Int32(1))
+        
+        
+        case .warning:
+            writeInt(&buf, Int32(2))
+        
+        
+        case .info:
+            writeInt(&buf, Int32(3))
+        
+        
+        case .debug:
+            writeInt(&buf, Int32(4))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLogLevel_lift(_ buf: RustBuffer) throws -> LogLevel {
+    return try FfiConverterTypeLogLevel.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLogLevel_lower(_ value: LogLevel) -> RustBuffer {
+    return FfiConverterTypeLogLevel.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
  * A command for a message. The reply is `Stored` unless another is named.
  */
 
@@ -10742,6 +12609,12 @@ public enum Reply: Equatable, Hashable {
     )
     case foundHits(hits: [SearchHit], next: String?, missing: UInt32, unindexed: UInt64
     )
+    case enqueued(id: UInt64
+    )
+    case retried(found: Bool
+    )
+    case cancelled(outcome: CancelOutcome
+    )
 
 
 
@@ -10865,6 +12738,15 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 35: return .foundHits(hits: try FfiConverterSequenceTypeSearchHit.read(from: &buf), next: try FfiConverterOptionString.read(from: &buf), missing: try FfiConverterUInt32.read(from: &buf), unindexed: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 36: return .enqueued(id: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 37: return .retried(found: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 38: return .cancelled(outcome: try FfiConverterTypeCancelOutcome.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -11060,6 +12942,21 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             FfiConverterOptionString.write(next, into: &buf)
             FfiConverterUInt32.write(missing, into: &buf)
             FfiConverterUInt64.write(unindexed, into: &buf)
+            
+        
+        case let .enqueued(id):
+            writeInt(&buf, Int32(36))
+            FfiConverterUInt64.write(id, into: &buf)
+            
+        
+        case let .retried(found):
+            writeInt(&buf, Int32(37))
+            FfiConverterBool.write(found, into: &buf)
+            
+        
+        case let .cancelled(outcome):
+            writeInt(&buf, Int32(38))
+            FfiConverterTypeCancelOutcome.write(outcome, into: &buf)
             
         }
     }
@@ -11489,6 +13386,210 @@ public func FfiConverterTypeRow_lift(_ buf: RustBuffer) throws -> Row {
 #endif
 public func FfiConverterTypeRow_lower(_ value: Row) -> RustBuffer {
     return FfiConverterTypeRow.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
+ * The content of a [`KeyedRow`].
+ */
+
+public enum RowContent: Equatable, Hashable {
+    
+    /**
+     * A stored message in its current state.
+     */
+    case message(entry: LogEntry
+    )
+    /**
+     * The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
+     * The edge has `skipped` about this many of them.
+     */
+    case gap(after: UInt64, before: UInt64, skipped: UInt64
+    )
+    /**
+     * A message of the user that is on its way, or has failed.
+     */
+    case pending(message: PendingMessage
+    )
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension RowContent: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRowContent: FfiConverterRustBuffer {
+    typealias SwiftType = RowContent
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RowContent {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .message(entry: try FfiConverterTypeLogEntry.read(from: &buf)
+        )
+        
+        case 2: return .gap(after: try FfiConverterUInt64.read(from: &buf), before: try FfiConverterUInt64.read(from: &buf), skipped: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 3: return .pending(message: try FfiConverterTypePendingMessage.read(from: &buf)
+        )
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: RowContent, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case let .message(entry):
+            writeInt(&buf, Int32(1))
+            FfiConverterTypeLogEntry.write(entry, into: &buf)
+            
+        
+        case let .gap(after,before,skipped):
+            writeInt(&buf, Int32(2))
+            FfiConverterUInt64.write(after, into: &buf)
+            FfiConverterUInt64.write(before, into: &buf)
+            FfiConverterUInt64.write(skipped, into: &buf)
+            
+        
+        case let .pending(message):
+            writeInt(&buf, Int32(3))
+            FfiConverterTypePendingMessage.write(message, into: &buf)
+            
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowContent_lift(_ buf: RustBuffer) throws -> RowContent {
+    return try FfiConverterTypeRowContent.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRowContent_lower(_ value: RowContent) -> RustBuffer {
+    return FfiConverterTypeRowContent.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
+ * The progress of a [`PendingMessage`].
+ */
+
+public enum SendStatus: Equatable, Hashable {
+    
+    /**
+     * It waits for a connection, or for an earlier message.
+     */
+    case waiting
+    /**
+     * Its files are being uploaded. The numbers are bytes.
+     */
+    case uploading(sent: UInt64, total: UInt64
+    )
+    /**
+     * It waits for its ack.
+     */
+    case sending
+    /**
+     * It stays until it is retried or cancelled. The fields are those of a refusal.
+     */
+    case failed(code: String, isTemporary: Bool, outcomeUnknown: Bool, detail: String
+    )
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension SendStatus: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSendStatus: FfiConverterRustBuffer {
+    typealias SwiftType = SendStatus
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SendStatus {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .waiting
+        
+        case 2: return .uploading(sent: try FfiConverterUInt64.read(from: &buf), total: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 3: return .sending
+        
+        case 4: return .failed(code: try FfiConverterString.read(from: &buf), isTemporary: try FfiConverterBool.read(from: &buf), outcomeUnknown: try FfiConverterBool.read(from: &buf), detail: try FfiConverterString.read(from: &buf)
+        )
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: SendStatus, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .waiting:
+            writeInt(&buf, Int32(1))
+        
+        
+        case let .uploading(sent,total):
+            writeInt(&buf, Int32(2))
+            FfiConverterUInt64.write(sent, into: &buf)
+            FfiConverterUInt64.write(total, into: &buf)
+            
+        
+        case .sending:
+            writeInt(&buf, Int32(3))
+        
+        
+        case let .failed(code,isTemporary,outcomeUnknown,detail):
+            writeInt(&buf, Int32(4))
+            FfiConverterString.write(code, into: &buf)
+            FfiConverterBool.write(isTemporary, into: &buf)
+            FfiConverterBool.write(outcomeUnknown, into: &buf)
+            FfiConverterString.write(detail, into: &buf)
+            
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSendStatus_lift(_ buf: RustBuffer) throws -> SendStatus {
+    return try FfiConverterTypeSendStatus.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSendStatus_lower(_ value: SendStatus) -> RustBuffer {
+    return FfiConverterTypeSendStatus.lower(value)
 }
 
 
@@ -12292,6 +14393,30 @@ fileprivate struct FfiConverterOptionTypeEntries: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeUpload: FfiConverterRustBuffer {
+    typealias SwiftType = Upload?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeUpload.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeUpload.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeAudience: FfiConverterRustBuffer {
     typealias SwiftType = Audience?
 
@@ -12404,6 +14529,30 @@ fileprivate struct FfiConverterOptionTypeNotifySetting: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeNotifySetting.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeOutboxView: FfiConverterRustBuffer {
+    typealias SwiftType = OutboxView?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeOutboxView.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeOutboxView.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -12628,6 +14777,30 @@ fileprivate struct FfiConverterOptionTypeGoneReason: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeLogLevel: FfiConverterRustBuffer {
+    typealias SwiftType = LogLevel?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeLogLevel.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeLogLevel.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeSessionState: FfiConverterRustBuffer {
     typealias SwiftType = SessionState?
 
@@ -12692,6 +14865,30 @@ fileprivate struct FfiConverterOptionSequenceString: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterSequenceString.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionSequenceData: FfiConverterRustBuffer {
+    typealias SwiftType = [Data]?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterSequenceData.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterSequenceData.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -13023,6 +15220,31 @@ fileprivate struct FfiConverterSequenceTypeGroupUnread: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeKeyedRow: FfiConverterRustBuffer {
+    typealias SwiftType = [KeyedRow]
+
+    public static func write(_ value: [KeyedRow], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeKeyedRow.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [KeyedRow] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [KeyedRow]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeKeyedRow.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeListRow: FfiConverterRustBuffer {
     typealias SwiftType = [ListRow]
 
@@ -13098,6 +15320,31 @@ fileprivate struct FfiConverterSequenceTypeListedDevice: FfiConverterRustBuffer 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeLocalFile: FfiConverterRustBuffer {
+    typealias SwiftType = [LocalFile]
+
+    public static func write(_ value: [LocalFile], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeLocalFile.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [LocalFile] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [LocalFile]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeLocalFile.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeLogEntry: FfiConverterRustBuffer {
     typealias SwiftType = [LogEntry]
 
@@ -13165,6 +15412,31 @@ fileprivate struct FfiConverterSequenceTypeMention: FfiConverterRustBuffer {
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeMention.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypePendingMessage: FfiConverterRustBuffer {
+    typealias SwiftType = [PendingMessage]
+
+    public static func write(_ value: [PendingMessage], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypePendingMessage.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [PendingMessage] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [PendingMessage]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypePendingMessage.read(from: &buf))
         }
         return seq
     }
@@ -13290,6 +15562,31 @@ fileprivate struct FfiConverterSequenceTypeReportedMessage: FfiConverterRustBuff
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeReportedMessage.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeRowSplice: FfiConverterRustBuffer {
+    typealias SwiftType = [RowSplice]
+
+    public static func write(_ value: [RowSplice], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeRowSplice.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [RowSplice] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [RowSplice]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeRowSplice.read(from: &buf))
         }
         return seq
     }
@@ -13632,6 +15929,24 @@ public func pauseForFork() -> Paused  {
 })
 }
 /**
+ * Blocks until there is a log record, and returns the oldest.
+ */
+public func nextLog() -> LogRecord  {
+    return try!  FfiConverterTypeLogRecord_lift(try! rustCall() {
+    uniffi_throng_ffi_fn_func_next_log($0
+    )
+})
+}
+/**
+ * Sets the most verbose level that this process logs; nothing turns logging off.
+ */
+public func setLogLevel(level: LogLevel?)  {try! rustCall() {
+    uniffi_throng_ffi_fn_func_set_log_level(
+        FfiConverterOptionTypeLogLevel.lower(level),$0
+    )
+}
+}
+/**
  * Returns the limit of a failure with the code `rate_limited`, given its `detail`.
  */
 public func rateLimitOf(detail: String) -> RateLimit?  {
@@ -13640,6 +15955,15 @@ public func rateLimitOf(detail: String) -> RateLimit?  {
         FfiConverterString.lower(detail),$0
     )
 })
+}
+/**
+ * Erases a store that no client has open, with its side files. It blocks, and succeeds if there is none.
+ */
+public func deleteStore(path: String)throws   {try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_func_delete_store(
+        FfiConverterString.lower(path),$0
+    )
+}
 }
 
 private enum InitializationResult {
@@ -13660,7 +15984,19 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_func_pause_for_fork() != 28971) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_func_next_log() != 23799) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_func_set_log_level() != 42764) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_func_rate_limit_of() != 26251) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_func_delete_store() != 37313) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_call_abort() != 24799) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_call_answer() != 29201) {
@@ -13705,10 +16041,22 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_chat_next() != 51589) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_chat_set_position() != 37086) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_chat_shown() != 42751) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_background() != 35404) {
+    if (uniffi_throng_ffi_checksum_method_chat_reader() != 54263) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_rowreader_next() != 48588) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_open_chat() != 21248) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_background() != 26228) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_begin() != 31344) {
@@ -13726,10 +16074,10 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_disconnect() != 50313) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_foreground() != 44578) {
+    if (uniffi_throng_ffi_checksum_method_client_foreground() != 62022) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_has_done() != 4272) {
+    if (uniffi_throng_ffi_checksum_method_client_has_done() != 20115) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_has_read() != 15459) {
@@ -13741,10 +16089,13 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_live_receipts() != 16905) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 4183) {
+    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 8649) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_opened() != 3229) {
+    if (uniffi_throng_ffi_checksum_method_client_opened() != 53153) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_outbox() != 12995) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_profile_changes() != 52699) {
@@ -13762,6 +16113,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_state() != 34490) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_client_store_damage() != 53186) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_client_submit() != 58601) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -13774,13 +16128,13 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_unsent() != 25804) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_client_uploads() != 46070) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_client_user() != 29988) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_view() != 55848) {
-        return InitializationResult.apiChecksumMismatch
-    }
-    if (uniffi_throng_ffi_checksum_method_tokens_token() != 63534) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_entries_done() != 55220) {
@@ -13810,10 +16164,19 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_notices_receive() != 18525) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_outbox_end() != 42180) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_outbox_next() != 41252) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_livereceipts_end() != 24996) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_livereceipts_next() != 57184) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_tokens_token() != 47669) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {
@@ -13843,10 +16206,28 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_unsent_thread_root() != 49478) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_client_start() != 55799) {
+    if (uniffi_throng_ffi_checksum_method_upload_ended() != 59388) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 25635) {
+    if (uniffi_throng_ffi_checksum_method_upload_finish() != 53177) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_upload_progress() != 48474) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_upload_request() != 10872) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_uploads_next() != 49195) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_constructor_client_open() != 11862) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_constructor_client_start() != 12297) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 18808) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 28605) {

@@ -269,6 +269,11 @@ uint64_t uniffi_throng_ffi_fn_clone_call(uint64_t handle, RustCallStatus *_Nonnu
 void uniffi_throng_ffi_fn_free_call(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CALL_ABORT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CALL_ABORT
+void uniffi_throng_ffi_fn_method_call_abort(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CALL_ANSWER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CALL_ANSWER
 uint64_t uniffi_throng_ffi_fn_method_call_answer(uint64_t ptr
@@ -359,9 +364,34 @@ uint64_t uniffi_throng_ffi_fn_method_chat_load(uint64_t ptr, uint64_t anchor, in
 uint64_t uniffi_throng_ffi_fn_method_chat_next(uint64_t ptr, RustBuffer version
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_POSITION
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_POSITION
+void uniffi_throng_ffi_fn_method_chat_set_position(uint64_t ptr, RustBuffer seq, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SHOWN
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SHOWN
 RustBuffer uniffi_throng_ffi_fn_method_chat_shown(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_READER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_READER
+uint64_t uniffi_throng_ffi_fn_method_chat_reader(uint64_t ptr, int8_t pending, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_ROWREADER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_ROWREADER
+uint64_t uniffi_throng_ffi_fn_clone_rowreader(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_ROWREADER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_ROWREADER
+void uniffi_throng_ffi_fn_free_rowreader(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_ROWREADER_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_ROWREADER_NEXT
+uint64_t uniffi_throng_ffi_fn_method_rowreader_next(uint64_t ptr, uint64_t applied
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_CLIENT
@@ -374,6 +404,11 @@ uint64_t uniffi_throng_ffi_fn_clone_client(uint64_t handle, RustCallStatus *_Non
 void uniffi_throng_ffi_fn_free_client(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_OPEN
+uint64_t uniffi_throng_ffi_fn_constructor_client_open(RustBuffer config, RustBuffer options, uint64_t tokens, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_START
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_START
 uint64_t uniffi_throng_ffi_fn_constructor_client_start(RustBuffer config, uint64_t tokens, RustCallStatus *_Nonnull out_status
@@ -382,6 +417,11 @@ uint64_t uniffi_throng_ffi_fn_constructor_client_start(RustBuffer config, uint64
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_START_WITH_ROOTS
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_CLIENT_START_WITH_ROOTS
 uint64_t uniffi_throng_ffi_fn_constructor_client_start_with_roots(RustBuffer config, RustBuffer roots, uint64_t tokens, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_OPEN_CHAT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_OPEN_CHAT
+uint64_t uniffi_throng_ffi_fn_method_client_open_chat(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer kind, RustBuffer window
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_BACKGROUND
@@ -449,6 +489,11 @@ uint64_t uniffi_throng_ffi_fn_method_client_network_changed(uint64_t ptr
 uint64_t uniffi_throng_ffi_fn_method_client_opened(uint64_t ptr
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_OUTBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_OUTBOX
+uint64_t uniffi_throng_ffi_fn_method_client_outbox(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_PROFILE_CHANGES
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_PROFILE_CHANGES
 uint64_t uniffi_throng_ffi_fn_method_client_profile_changes(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -474,6 +519,11 @@ uint64_t uniffi_throng_ffi_fn_method_client_signals(uint64_t ptr, RustCallStatus
 uint64_t uniffi_throng_ffi_fn_method_client_state(uint64_t ptr, RustBuffer last
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_STORE_DAMAGE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_STORE_DAMAGE
+RustBuffer uniffi_throng_ffi_fn_method_client_store_damage(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBMIT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBMIT
 uint64_t uniffi_throng_ffi_fn_method_client_submit(uint64_t ptr, RustBuffer command, RustCallStatus *_Nonnull out_status
@@ -494,6 +544,11 @@ RustBuffer uniffi_throng_ffi_fn_method_client_transport(uint64_t ptr, RustCallSt
 RustBuffer uniffi_throng_ffi_fn_method_client_unsent(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_UPLOADS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_UPLOADS
+uint64_t uniffi_throng_ffi_fn_method_client_uploads(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_USER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_USER
 RustBuffer uniffi_throng_ffi_fn_method_client_user(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -502,26 +557,6 @@ RustBuffer uniffi_throng_ffi_fn_method_client_user(uint64_t ptr, RustCallStatus 
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_VIEW
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_VIEW
 uint64_t uniffi_throng_ffi_fn_method_client_view(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer kind, RustCallStatus *_Nonnull out_status
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_TOKENS
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_TOKENS
-uint64_t uniffi_throng_ffi_fn_clone_tokens(uint64_t handle, RustCallStatus *_Nonnull out_status
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_TOKENS
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_TOKENS
-void uniffi_throng_ffi_fn_free_tokens(uint64_t handle, RustCallStatus *_Nonnull out_status
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_INIT_CALLBACK_VTABLE_TOKENS
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_INIT_CALLBACK_VTABLE_TOKENS
-void uniffi_throng_ffi_fn_init_callback_vtable_tokens(const UniffiVTableCallbackInterfaceTokens* _Nonnull vtable
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_TOKENS_TOKEN
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_TOKENS_TOKEN
-RustBuffer uniffi_throng_ffi_fn_method_tokens_token(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_ENTRIES
@@ -599,6 +634,26 @@ void uniffi_throng_ffi_fn_method_notices_end(uint64_t ptr, RustCallStatus *_Nonn
 uint64_t uniffi_throng_ffi_fn_method_notices_receive(uint64_t ptr, uint64_t received
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_OUTBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_OUTBOX
+uint64_t uniffi_throng_ffi_fn_clone_outbox(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_OUTBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_OUTBOX
+void uniffi_throng_ffi_fn_free_outbox(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_OUTBOX_END
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_OUTBOX_END
+void uniffi_throng_ffi_fn_method_outbox_end(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_OUTBOX_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_OUTBOX_NEXT
+uint64_t uniffi_throng_ffi_fn_method_outbox_next(uint64_t ptr, RustBuffer version
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_LIVERECEIPTS
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_LIVERECEIPTS
 uint64_t uniffi_throng_ffi_fn_clone_livereceipts(uint64_t handle, RustCallStatus *_Nonnull out_status
@@ -617,6 +672,26 @@ void uniffi_throng_ffi_fn_method_livereceipts_end(uint64_t ptr, RustCallStatus *
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_NEXT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_NEXT
 uint64_t uniffi_throng_ffi_fn_method_livereceipts_next(uint64_t ptr, RustBuffer last
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_TOKENS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_TOKENS
+uint64_t uniffi_throng_ffi_fn_clone_tokens(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_TOKENS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_TOKENS
+void uniffi_throng_ffi_fn_free_tokens(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_INIT_CALLBACK_VTABLE_TOKENS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_INIT_CALLBACK_VTABLE_TOKENS
+void uniffi_throng_ffi_fn_init_callback_vtable_tokens(const UniffiVTableCallbackInterfaceTokens* _Nonnull vtable
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_TOKENS_TOKEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_TOKENS_TOKEN
+RustBuffer uniffi_throng_ffi_fn_method_tokens_token(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_SUBSCRIBER
@@ -689,15 +764,76 @@ uint64_t uniffi_throng_ffi_fn_method_unsent_stored(uint64_t ptr
 RustBuffer uniffi_throng_ffi_fn_method_unsent_thread_root(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UPLOAD
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UPLOAD
+uint64_t uniffi_throng_ffi_fn_clone_upload(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_UPLOAD
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_UPLOAD
+void uniffi_throng_ffi_fn_free_upload(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_ENDED
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_ENDED
+uint64_t uniffi_throng_ffi_fn_method_upload_ended(uint64_t ptr
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_FINISH
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_FINISH
+void uniffi_throng_ffi_fn_method_upload_finish(uint64_t ptr, RustBuffer error, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_PROGRESS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_PROGRESS
+void uniffi_throng_ffi_fn_method_upload_progress(uint64_t ptr, uint64_t sent, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_REQUEST
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOAD_REQUEST
+RustBuffer uniffi_throng_ffi_fn_method_upload_request(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UPLOADS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UPLOADS
+uint64_t uniffi_throng_ffi_fn_clone_uploads(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_UPLOADS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_UPLOADS
+void uniffi_throng_ffi_fn_free_uploads(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOADS_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UPLOADS_NEXT
+uint64_t uniffi_throng_ffi_fn_method_uploads_next(uint64_t ptr
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_PAUSE_FOR_FORK
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_PAUSE_FOR_FORK
 uint64_t uniffi_throng_ffi_fn_func_pause_for_fork(RustCallStatus *_Nonnull out_status
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_NEXT_LOG
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_NEXT_LOG
+RustBuffer uniffi_throng_ffi_fn_func_next_log(RustCallStatus *_Nonnull out_status
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_SET_LOG_LEVEL
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_SET_LOG_LEVEL
+void uniffi_throng_ffi_fn_func_set_log_level(RustBuffer level, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_RATE_LIMIT_OF
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_RATE_LIMIT_OF
 RustBuffer uniffi_throng_ffi_fn_func_rate_limit_of(RustBuffer detail, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_DELETE_STORE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_DELETE_STORE
+void uniffi_throng_ffi_fn_func_delete_store(RustBuffer path, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_FFI_THRONG_FFI_RUSTBUFFER_ALLOC
@@ -966,9 +1102,33 @@ uint16_t uniffi_throng_ffi_checksum_func_pause_for_fork(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_NEXT_LOG
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_NEXT_LOG
+uint16_t uniffi_throng_ffi_checksum_func_next_log(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_SET_LOG_LEVEL
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_SET_LOG_LEVEL
+uint16_t uniffi_throng_ffi_checksum_func_set_log_level(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_RATE_LIMIT_OF
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_RATE_LIMIT_OF
 uint16_t uniffi_throng_ffi_checksum_func_rate_limit_of(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_DELETE_STORE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_DELETE_STORE
+uint16_t uniffi_throng_ffi_checksum_func_delete_store(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CALL_ABORT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CALL_ABORT
+uint16_t uniffi_throng_ffi_checksum_method_call_abort(void
     
 );
 #endif
@@ -1056,9 +1216,33 @@ uint16_t uniffi_throng_ffi_checksum_method_chat_next(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_POSITION
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_POSITION
+uint16_t uniffi_throng_ffi_checksum_method_chat_set_position(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SHOWN
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SHOWN
 uint16_t uniffi_throng_ffi_checksum_method_chat_shown(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_READER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_READER
+uint16_t uniffi_throng_ffi_checksum_method_chat_reader(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_ROWREADER_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_ROWREADER_NEXT
+uint16_t uniffi_throng_ffi_checksum_method_rowreader_next(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_OPEN_CHAT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_OPEN_CHAT
+uint16_t uniffi_throng_ffi_checksum_method_client_open_chat(void
     
 );
 #endif
@@ -1140,6 +1324,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_opened(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_OUTBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_OUTBOX
+uint16_t uniffi_throng_ffi_checksum_method_client_outbox(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_PROFILE_CHANGES
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_PROFILE_CHANGES
 uint16_t uniffi_throng_ffi_checksum_method_client_profile_changes(void
@@ -1170,6 +1360,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_state(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_STORE_DAMAGE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_STORE_DAMAGE
+uint16_t uniffi_throng_ffi_checksum_method_client_store_damage(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBMIT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBMIT
 uint16_t uniffi_throng_ffi_checksum_method_client_submit(void
@@ -1194,6 +1390,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_unsent(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_UPLOADS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_UPLOADS
+uint16_t uniffi_throng_ffi_checksum_method_client_uploads(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_USER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_USER
 uint16_t uniffi_throng_ffi_checksum_method_client_user(void
@@ -1203,12 +1405,6 @@ uint16_t uniffi_throng_ffi_checksum_method_client_user(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_VIEW
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_VIEW
 uint16_t uniffi_throng_ffi_checksum_method_client_view(void
-    
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
-uint16_t uniffi_throng_ffi_checksum_method_tokens_token(void
     
 );
 #endif
@@ -1266,6 +1462,18 @@ uint16_t uniffi_throng_ffi_checksum_method_notices_receive(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_OUTBOX_END
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_OUTBOX_END
+uint16_t uniffi_throng_ffi_checksum_method_outbox_end(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_OUTBOX_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_OUTBOX_NEXT
+uint16_t uniffi_throng_ffi_checksum_method_outbox_next(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_END
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_END
 uint16_t uniffi_throng_ffi_checksum_method_livereceipts_end(void
@@ -1275,6 +1483,12 @@ uint16_t uniffi_throng_ffi_checksum_method_livereceipts_end(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_NEXT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_NEXT
 uint16_t uniffi_throng_ffi_checksum_method_livereceipts_next(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
+uint16_t uniffi_throng_ffi_checksum_method_tokens_token(void
     
 );
 #endif
@@ -1329,6 +1543,42 @@ uint16_t uniffi_throng_ffi_checksum_method_unsent_stored(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_THREAD_ROOT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_THREAD_ROOT
 uint16_t uniffi_throng_ffi_checksum_method_unsent_thread_root(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_ENDED
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_ENDED
+uint16_t uniffi_throng_ffi_checksum_method_upload_ended(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_FINISH
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_FINISH
+uint16_t uniffi_throng_ffi_checksum_method_upload_finish(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_PROGRESS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_PROGRESS
+uint16_t uniffi_throng_ffi_checksum_method_upload_progress(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_REQUEST
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOAD_REQUEST
+uint16_t uniffi_throng_ffi_checksum_method_upload_request(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOADS_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UPLOADS_NEXT
+uint16_t uniffi_throng_ffi_checksum_method_uploads_next(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_CLIENT_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_CLIENT_OPEN
+uint16_t uniffi_throng_ffi_checksum_constructor_client_open(void
     
 );
 #endif

@@ -22,18 +22,8 @@ extension Client {
                 return Attachment(id: id, name: file.lastPathComponent, mediaType: mediaType, size: size)
             }
             guard attempt < putsMax else { break }
-            var request = URLRequest(url: target.url)
-            request.httpMethod = "PUT"
-            request.allHTTPHeaderFields = target.headers
-            // A stream, because on Linux the end of a paused upload from a file can trap.
-            request.httpBodyStream = InputStream(url: file)
-            request.setValue(String(size), forHTTPHeaderField: "Content-Length")
-            #if canImport(FoundationNetworking)
-                // A blank value stops libcurl from sending the stream in chunks, which stores refuse.
-                request.setValue(" ", forHTTPHeaderField: "Transfer-Encoding")
-            #endif
             do {
-                try await transfers.run(session.dataTask(with: request)) { done, _ in
+                try await put(file, size: size, to: target.url, headers: target.headers) { done in
                     most = max(most, done)
                     progress(most, size)
                 }
@@ -75,6 +65,49 @@ extension Client {
         guard case .foundFiles(let urls, let expiresInMs) = reply else { throw ThrongError.unexpected }
         return FileURLs(urls: try urls.mapValues(httpURL), expiresInMs: expiresInMs)
     }
+}
+
+/// Performs the outbox's uploads until the client is closed or released. Retries and order are the library's.
+func runUploads(_ uploads: Uploads) {
+    Task.detached {
+        while let upload = await uploads.next() {
+            let transfer = Task {
+                let request = upload.request()
+                do {
+                    let (file, url) = (URL(fileURLWithPath: request.path), try httpURL(request.url))
+                    try await put(file, size: request.size, to: url, headers: request.headers) {
+                        upload.progress(sent: $0)
+                    }
+                    upload.finish(error: nil)
+                } catch {
+                    upload.finish(error: error.localizedDescription)
+                }
+            }
+            Task {
+                await upload.ended()
+                transfer.cancel()
+            }
+        }
+    }
+}
+
+/// Makes one attempt to upload a file.
+private func put(_ file: URL, size: UInt64, to url: URL, headers: [String: String], progress: (UInt64) -> Void)
+    async throws
+{
+    var request = URLRequest(url: url)
+    request.httpMethod = "PUT"
+    request.allHTTPHeaderFields = headers
+    // A stream, because on Linux the end of a paused upload from a file can trap.
+    request.httpBodyStream = InputStream(url: file)
+    request.setValue(String(size), forHTTPHeaderField: "Content-Length")
+    #if canImport(FoundationNetworking)
+        // A blank value stops libcurl from sending the stream in chunks, which stores refuse.
+        request.setValue(" ", forHTTPHeaderField: "Transfer-Encoding")
+        // A suspended client must not leave an idle socket. Apple's systems reserve this header and manage their own.
+        request.setValue("close", forHTTPHeaderField: "Connection")
+    #endif
+    try await transfers.run(session.dataTask(with: request)) { done, _ in progress(done) }
 }
 
 private let putsMax = 3

@@ -102,10 +102,10 @@ extension Client {
         try await submit(.removeDevice(name: name))
     }
 
-    /// Removes this device's registration, and then closes the session. After an error the client stays open.
+    /// Removes this device's registration, closes the session and erases the store. An error leaves it open.
     public func signOut(isolation: isolated (any Actor)? = #isolation) async throws {
         try await submit(.unregister)
-        await close()
+        try await close(then: .clearStore)
     }
 
     /// Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent.

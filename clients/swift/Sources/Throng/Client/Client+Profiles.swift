@@ -15,6 +15,13 @@ extension Client {
         return Dictionary(found.map { ($0.user, Profile($0)) }) { first, _ in first }
     }
 
+    /// Returns a user's profile from the store, without using the network.
+    public func storedProfile(user: String) async throws -> Profile? {
+        let reply = try await submit(.storedProfile(user: user))
+        guard case .foundProfiles(let found) = reply else { throw ThrongError.unexpected }
+        return found.first.map { Profile($0) }
+    }
+
     /// Updates the user's own profile, if the app allows it. `nil` keeps a field, and an empty string clears it.
     public func setProfile(displayName: String? = nil, avatarURL: String? = nil, data: String? = nil) async throws {
         try await submit(Command.setProfile(displayName: displayName, avatarUrl: avatarURL, data: data))

@@ -29,6 +29,13 @@ extension Client {
         try view(.messages(allowSkip: allowSkip, hideReplies: hideReplies), group, channel)
     }
 
+    /// Like `chat`, but reads the store off the calling thread, and keeps at most `window` messages (`nil`: all).
+    public func openChat(
+        group: String, channel: String, allowSkip: Bool = true, hideReplies: Bool = false, window: UInt32? = 1000
+    ) async throws -> Chat {
+        try await openView(.messages(allowSkip: allowSkip, hideReplies: hideReplies), group, channel, window: window)
+    }
+
     /// Reads the entries before a sequence number; by default, the newest. A `limit` of 0 uses the cluster's default.
     public func history(
         group: String, channel: String, before seq: UInt64? = nil, limit: UInt32 = 0

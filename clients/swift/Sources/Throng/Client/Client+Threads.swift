@@ -22,6 +22,13 @@ extension Client {
         try view(.replies(root: root.native), group, channel)
     }
 
+    /// Like `threadView`, but reads the store off the calling thread, and keeps at most `window` messages.
+    public func openThreadView(
+        _ root: Place, group: String, channel: String, window: UInt32? = 1000
+    ) async throws -> Chat {
+        try await openView(.replies(root: root.native), group, channel, window: window)
+    }
+
     /// Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat.
     public func pinMessage(
         _ target: Place, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
@@ -43,6 +50,11 @@ extension Client {
 
     /// Opens a live view of the pinned messages.
     public func pinsView(group: String, channel: String) throws -> Chat { try view(.pins, group, channel) }
+
+    /// Like `pinsView`, but reads the store off the calling thread.
+    public func openPinsView(group: String, channel: String) async throws -> Chat {
+        try await openView(.pins, group, channel, window: nil)
+    }
 
     /// Returns the last entry that each other member of a direct chat or capped group has read.
     public func receipts(group: String, channel: String) async throws -> [String: Place] {
@@ -73,6 +85,12 @@ extension Client {
     /// Reads the app's and the user's settings for read receipts.
     public func receiptSharing() async throws -> ReceiptSharing {
         try await ReceiptSharing(submit(.shareReceipts(sharing: nil)))
+    }
+
+    func openView(_ kind: ViewKind, _ group: String, _ channel: String, window: UInt32?) async throws -> Chat {
+        try await cancellable { [native] in
+            Chat(try await native.openChat(group: group, channel: channel, kind: kind, window: window))
+        }
     }
 
     func view(_ kind: ViewKind, _ group: String, _ channel: String) throws -> Chat {

@@ -25,6 +25,35 @@ public final class Chat: Sendable {
         }
     }
 
+    /// The rows with stable ids, followed by the pending messages, for `ForEach`. Only changed rows are converted.
+    /// Cancelling the iterating task closes the view.
+    public var items: Snapshots<[ChatItem]> {
+        diffSequence { (last: [ChatItem]?, splices: [ChatSplice]) -> [ChatItem] in
+            splices.reduce(into: last ?? []) { $0.replaceSubrange($1.range, with: $1.inserted) }
+        }
+    }
+
+    /// The changes to ``items``, starting from an empty list. Apply the splices of each element in order. A slow
+    /// consumer gets several changes as one. Cancelling the iterating task closes the view.
+    public var diffs: Snapshots<[ChatSplice]> {
+        diffSequence { (_: [ChatSplice]?, splices: [ChatSplice]) -> [ChatSplice] in splices }
+    }
+
+    private func diffSequence<T: Sendable>(_ fold: @escaping @Sendable (T?, [ChatSplice]) -> T) -> Snapshots<T> {
+        Snapshots<T>(perIterator: { [native] in
+            let reader = native.reader(pending: true)
+            return Snapshots<T>.Reader { last in
+                let diff = try await reader.next(applied: last?.version ?? 0)
+                return (diff.number, fold(last?.snapshot, diff.splices.map { ChatSplice($0) }))
+            } end: {
+                native.end()
+            }
+        })
+    }
+
+    /// Keeps the window around a visible message while the user is scrolled up; `nil` follows the newest.
+    public func setPosition(_ seq: UInt64?) { native.setPosition(seq: seq) }
+
     /// The channel's typists and viewers, at once and after each change. Cancelling the iterating task closes the view.
     public var audience: Snapshots<Audience> {
         Snapshots { [native] last in

@@ -6,17 +6,30 @@ public struct Snapshots<Element: Sendable>: AsyncSequence, Sendable {
     /// The version is 0 if the library compares the snapshots themselves.
     typealias Versioned = (version: UInt64, snapshot: Element)
 
-    /// Waits for a snapshot that differs from the given one, if there is one.
-    let next: @Sendable (Versioned?) async throws -> Versioned
-    /// Closes the view, which fails a pending `next`.
-    let end: @Sendable () -> Void
+    /// The source of one iterator.
+    struct Reader: Sendable {
+        /// Waits for a snapshot that differs from the given one, if there is one. `nil` ends the iteration.
+        let next: @Sendable (Versioned?) async throws -> Versioned?
+        /// Closes the view, which ends a pending `next`.
+        let end: @Sendable () -> Void
+    }
+
+    private let makeReader: @Sendable () -> Reader
+
+    init(perIterator makeReader: @escaping @Sendable () -> Reader) {
+        self.makeReader = makeReader
+    }
+
+    init(next: @escaping @Sendable (Versioned?) async throws -> Versioned, end: @escaping @Sendable () -> Void) {
+        makeReader = { Reader(next: { try await next($0) }, end: end) }
+    }
 
     /// Starts with the current snapshot.
-    public func makeAsyncIterator() -> Iterator { Iterator(view: self) }
+    public func makeAsyncIterator() -> Iterator { Iterator(view: makeReader()) }
 
     /// An iterator over the snapshots.
     public struct Iterator: AsyncIteratorProtocol {
-        let view: Snapshots
+        let view: Reader
         var last: Versioned?
 
         /// Waits for the next snapshot.
@@ -24,8 +37,8 @@ public struct Snapshots<Element: Sendable>: AsyncSequence, Sendable {
             do {
                 try Task.checkCancellation()
                 let next = try await cancellable { [view, last] in try await view.next(last) }
-                last = next
-                return next.snapshot
+                last = next ?? last
+                return next?.snapshot
             } catch is CancellationError {
                 view.end()
                 return nil

@@ -53,6 +53,32 @@ final class Driver {
         case "profiles": return try await client.profiles(users: a.required("users")).mapValues(json)
         case "set_profile":
             try await client.setProfile(displayName: a["display_name"], avatarURL: a["avatar_url"], data: a["data"])
+        default: return try await phone(op, a)
+        }
+        return nil
+    }
+
+    private func phone(_ op: String, _ a: Arguments) async throws -> Any? {
+        switch op {
+        case "background": await client.background()
+        case "foreground": try await client.foreground()
+        case "set_network_available": try await client.setNetworkAvailable(a.required("available"))
+        case "flush": return try await client.flush(timeout: (a.required("timeout_ms") as Double) / 1000)
+        case "enqueue":
+            let files = a.url.map { [LocalFile($0, mediaType: a.required("media_type"), width: a["width"] ?? 0)] }
+            return String(try await client.enqueue(a.text, group: a.group, channel: a.channel, files: files ?? []))
+        case "outbox": return try await client.outbox.first { @Sendable _ in true }?.map { json($0) }
+        case "retry_send": return try await client.retrySend(a.messageID)
+        case "cancel_send": return try await client.cancelSend(a.messageID).rawValue
+        case "open_chat":
+            let chat = try await client.openChat(group: a.group, channel: a.channel)
+            Task.detached {
+                for try await items in chat.items { emit(["event": "items", "items": items.map { json($0) }]) }
+            }
+        case "stored_profile": return try await client.storedProfile(user: a.user).map { json($0) }
+        case "store_damage": return client.storeDamage
+        case "delete_store": try await Client.deleteStore(at: URL(fileURLWithPath: a.required("path")))
+        case "sign_out_locally": try await client.signOutLocally()
         default: return try await notify(op, a, a["group"], a["channel"])
         }
         return nil

@@ -28,6 +28,8 @@ struct Arguments {
     var text: String { required("text") }
     var reaction: String { required("reaction") }
     var limit: UInt32 { self["limit"] ?? 0 }
+    var url: URL? { (self["path"] as String?).map { URL(fileURLWithPath: $0) } }
+    var messageID: UInt64 { UInt64(required("id") as String) ?? 0 }
 
     func object(_ name: String) -> Arguments? { self[name].map(Arguments.init(_:)) }
 
@@ -114,6 +116,34 @@ func json(_ mentions: Mentions) -> Object {
 
 func json(_ quote: Quote) -> Object { ["channel": quote.channel, "position": json(quote.place)] }
 
+func json(_ file: Attachment) -> Object {
+    ["id": String(file.id), "name": file.name, "media_type": file.mediaType, "size": file.size, "width": file.width]
+}
+
+func json(_ item: ChatItem) -> Object {
+    switch item.content {
+    case .message(let entry): ["key": item.id, "entry": json(entry)]
+    case .gap: ["key": item.id, "gap": true]
+    case .pending(let message): ["key": item.id, "pending": json(message)]
+    }
+}
+
+func json(_ message: PendingMessage) -> Object {
+    let (status, code): (String, String?) =
+        switch message.status {
+        case .waiting: ("waiting", nil)
+        case .uploading: ("uploading", nil)
+        case .sending: ("sending", nil)
+        case .failed(let error): ("failed", error.code)
+        }
+    let attachments: [Object] = message.attachments.map { json($0) }
+    let paths: [String] = message.localURLs.values.map(\.path)
+    return [
+        "id": String(message.id), "group": message.group, "channel": message.channel, "text": message.text,
+        "status": status, "code": code, "attachments": attachments, "paths": paths,
+    ]
+}
+
 func json(_ entry: Entry) -> Object {
     let kind: String = entry.entryKind == .quoted ? "other" : "\(entry.entryKind)"
     let gone: String? = entry.gone.map { $0 == .recalled || $0 == .deleted ? "\($0)" : "other" }
@@ -124,9 +154,7 @@ func json(_ entry: Entry) -> Object {
     let shown: [Object] = entry.shownReactions.map { ["reaction": $0.reaction, "count": $0.count, "own": $0.isOwn] }
     let replies: Object? = entry.replies.map { ["count": $0.count, "last": $0.last] }
     let (root, pinned): (UInt64?, UInt64?) = (entry.threadRoot?.seq, entry.pinnedAt.map(milliseconds))
-    let files: [Object] = entry.attachments.map {
-        ["id": String($0.id), "name": $0.name, "media_type": $0.mediaType, "size": $0.size, "width": $0.width]
-    }
+    let files: [Object] = entry.attachments.map { json($0) }
     return [
         "position": json(entry.place), "ts_ms": stored, "kind": kind, "sender": entry.sender, "text": entry.text,
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,

@@ -3,14 +3,24 @@ import Foundation
 import Throng
 
 let cluster = try Arguments(json: Data(contentsOf: URL(fileURLWithPath: CommandLine.arguments[1])))
-let usesSystemCAs = ProcessInfo.processInfo.environment["THRONG_SYSTEM_CA"] == "1"
+let environment = ProcessInfo.processInfo.environment
 let token = CommandLine.arguments[3]
 let driver: Driver
 do {
-    let ca = usesSystemCAs ? nil : URL(fileURLWithPath: cluster.required("ca_cert"))
-    let device = CommandLine.arguments[2]
-    driver = Driver(client: try Client(edges: cluster.required("edges"), ca: ca, device: device) { token })
-    try await driver.client.opened()
+    let (edges, ca): ([String], URL) = (cluster.required("edges"), URL(fileURLWithPath: cluster.required("ca_cert")))
+    let user = CommandLine.arguments[2]
+    if let store = environment["THRONG_PHONE"] {
+        setLogHandler(level: .debug) { emit(["event": "log", "level": $0.level.rawValue, "message": $0.message]) }
+        let client = try await Client.open(
+            edges: edges, device: user, store: URL(fileURLWithPath: store), user: user, caBytes: Data(contentsOf: ca),
+            inBackground: true, readOnly: environment["THRONG_READ_ONLY"] == "1"
+        ) { token }
+        driver = Driver(client: client)
+    } else {
+        let usesSystemCAs = environment["THRONG_SYSTEM_CA"] == "1"
+        driver = Driver(client: try Client(edges: edges, ca: usesSystemCAs ? nil : ca, device: user) { token })
+        try await driver.client.opened()
+    }
 } catch {
     emit(failure(error))
     exit(1)

@@ -44,6 +44,8 @@ final class ClientTests: XCTestCase {
         let (client, group) = try await clientWithGroup()
         try await cancelAfterFirstElement(of: client.state)
         try await cancelAfterFirstElement(of: client.channelList())
+        try await cancelAfterFirstElement(of: client.outbox)
+        try await cancelAfterFirstElement(of: client.openChat(group: group, channel: "general").items)
         try await cancelAfterFirstElement(of: client.chat(group: group, channel: "general").rows)
         try await cancelAfterFirstElement(of: client.chat(group: group, channel: "general").audience)
 
@@ -92,6 +94,56 @@ final class ClientTests: XCTestCase {
         var seqs: [UInt64] = []
         for send in sends { seqs.append(try await send.value.place.seq) }
         XCTAssertEqual(seqs, seqs.sorted())
+        await client.close()
+    }
+
+    func testLifecycleCallsOfOneActorApplyInCallOrder() async throws {
+        let (client, group) = try await clientWithGroup()
+        for _ in 0..<10 {
+            let (background, foreground) = await MainActor.run {
+                (Task { @MainActor in await client.background() }, Task { @MainActor in try await client.foreground() })
+            }
+            await background.value
+            try await foreground.value
+            try await client.send("in the foreground", group: group, channel: "general")
+        }
+        await client.close()
+    }
+
+    func testACancelledFlushSuspendsTheClientAgain() async throws {
+        let (logs, log) = AsyncStream<String>.makeStream()
+        setLogHandler(level: .debug) { log.yield($0.message) }
+        defer { setLogHandler(nil) }
+        let (edge, ca) = (try variable("THRONG_EDGE"), URL(fileURLWithPath: try variable("THRONG_CA")))
+        let client = try await Client.open(edges: [edge], ca: ca, inBackground: true) { throw CancellationError() }
+        try await client.enqueue("pending", group: "g", channel: "c")
+        let flush = Task { try await client.flush(timeout: .greatestFiniteMagnitude) }
+        for await message in logs where message.hasPrefix("resuming") { break }
+        flush.cancel()
+        guard case .failure(let error) = await flush.result else { return XCTFail("no error") }
+        XCTAssert(error is CancellationError, "\(error)")
+        for await message in logs where message.hasPrefix("suspended") { break }
+        await client.close()
+    }
+
+    func testDiffsKeepTheWindowAndThePendingRowsID() async throws {
+        let (client, group) = try await clientWithGroup()
+        for number in 0..<20 { try await client.send("\(number)", group: group, channel: "general") }
+        let chat = try await client.openChat(group: group, channel: "general", window: 8)
+        await client.background()
+        let id = try await client.enqueue("last", group: group, channel: "general")
+        var items: [ChatItem] = []
+        var pendingID: String?
+        for try await splices in chat.diffs {
+            for splice in splices { items.replaceSubrange(splice.range, with: splice.inserted) }
+            if case .message(let entry) = items.last?.content, entry.id == id { break }
+            if case .pending = items.last?.content, pendingID == nil {
+                pendingID = items.last?.id
+                try await client.foreground()
+            }
+        }
+        XCTAssertEqual(items.last?.id, pendingID)
+        XCTAssertLessThanOrEqual(items.filter { if case .message = $0.content { true } else { false } }.count, 8)
         await client.close()
     }
 
@@ -201,6 +253,8 @@ final class ClientTests: XCTestCase {
         XCTAssertEqual(kinds, [1, 1, 2, 5, 3, 4, 1])
         let reason = await entries.ended()
         XCTAssertNotNil(reason)
+        let lifecycle: [() async throws -> Void] = [ann.background, ann.foreground, ann.networkChanged]
+        for call in lifecycle { try await call() }
         await ann.close()
         await bob.close()
     }
@@ -219,7 +273,6 @@ private func connect(
         edges: [variable("THRONG_EDGE")], ca: URL(fileURLWithPath: variable("THRONG_CA")), device: device,
         store: store, user: user
     ) {
-        // An error would close the client, so an offline one waits for its token.
         if offline { try await Task.sleep(nanoseconds: 3_600_000_000_000) }
         return token
     }
