@@ -4,6 +4,7 @@ mod conformance;
 mod example;
 mod fallback;
 mod kotlin;
+mod logs;
 mod python;
 mod replay;
 mod rust;
