@@ -109,7 +109,9 @@ async fn put(upload: Upload) -> Result<u16, TransferError> {
     let (mut file, size) = (File::open(&upload.path).await?, upload.size);
     let (chunks, mut queued) = mpsc::channel::<io::Result<_>>(CHUNKS_QUEUED_MAX);
     let body = StreamBody::new(futures_util::stream::poll_fn(move |cx| queued.poll_recv(cx)));
-    let mut request = request(Method::PUT, &upload.url)?.header(CONTENT_LENGTH, size);
+    // The system's certificates are read from disk, and the outbox polls this future on the client's task.
+    let request = tokio::task::spawn_blocking(move || request(Method::PUT, &upload.url)).await;
+    let mut request = request.map_err(io::Error::other)??.header(CONTENT_LENGTH, size);
     for (name, value) in &upload.headers {
         request = request.header(name, value);
     }
