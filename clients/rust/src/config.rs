@@ -23,6 +23,11 @@ pub struct TokenError(pub String);
 pub trait TokenSource: Send + Sync + 'static {
     /// Returns a currently valid token.
     fn token(&self) -> BoxFuture<'static, Result<String, TokenError>>;
+
+    /// Whether the token can never change. Its expiry then closes the client, which otherwise retries.
+    fn is_fixed(&self) -> bool {
+        false
+    }
 }
 
 /// A fixed token, usable until it expires. For tools and tests.
@@ -38,6 +43,10 @@ impl fmt::Debug for StaticToken {
 impl TokenSource for StaticToken {
     fn token(&self) -> BoxFuture<'static, Result<String, TokenError>> {
         Box::pin(std::future::ready(Ok(self.0.clone())))
+    }
+
+    fn is_fixed(&self) -> bool {
+        true
     }
 }
 

@@ -71,7 +71,6 @@ use failover::{Failover, Returns};
 use fallback::Fallback;
 use lifecycle::Lifecycle;
 pub(crate) use lifecycle::Transition;
-use login::Login;
 use mobility::Mobility;
 use outbox::OutboxDriver;
 use rate_limits::RateLimits;
@@ -324,7 +323,8 @@ pub(crate) struct Driver {
     silence: Silence,
     mobility: Mobility,
     lifecycle: Lifecycle,
-    login: Login,
+    /// Consecutive attempts without a valid token or a trusted certificate.
+    login_failures: u32,
     untrusted: usize,
     rate_limits: RateLimits,
 }
@@ -357,7 +357,7 @@ impl Driver {
             dialler: Arc::new(Dialler::new(&config, endpoint, options.proxy)),
             silence: Silence::new(config.seed),
             lifecycle: Lifecycle::new(options.in_background, StoreLease::new(&config.store)),
-            login: Login::default(),
+            login_failures: 0,
             config,
             epoch: Instant::now(),
             commands,
@@ -425,7 +425,7 @@ impl Driver {
                 Leave::Reconnect(reason) => {
                     tracing::debug!(%reason, edge = %self.address, "reconnecting");
                     self.welcomed = false;
-                    self.login.failures = 0;
+                    self.login_failures = 0;
                     self.failure = Some(reason);
                 }
             }
@@ -629,7 +629,7 @@ impl Driver {
         self.shared.list_updated(Update::Changed);
         self.attempts = 0;
         self.backoff.reset();
-        (self.untrusted, self.login) = (0, Login::default());
+        (self.untrusted, self.login_failures) = (0, 0);
         tracing::info!(edge = %self.edge, transport = %Transport::of(&self.address), "connected");
         self.connection += 1;
         self.reset_failover();

@@ -106,7 +106,7 @@ impl Driver {
             let is_awaited = |reply: &Reply| !reply.is_background() && !matches!(reply, Reply::Ignored);
             let is_awaited =
                 !self.ever_welcomed || self.replies.values().any(is_awaited) || self.pending_messages() > 0;
-            self.backoff.set_awaited(is_awaited && self.login.may_hurry());
+            self.backoff.set_awaited(is_awaited && self.may_hurry());
             let wake_at = self.wake_at();
             tokio::select! {
                 done = &mut waited => return Ok(done),

@@ -289,7 +289,6 @@ impl Driver {
         });
         match token {
             Ok(token) => {
-                self.login.present(&token);
                 self.machine.authenticate(token);
                 None
             }

@@ -446,14 +446,18 @@ async fn a_started_client_backs_off_from_a_failing_token_source_and_outlasts_it(
 async fn an_expired_token_closes_the_client_only_if_its_source_cannot_renew_it() {
     let net = Net::new(&World::new());
     let (address, edge) = net.edge("edge", 20);
-    let client = Client::connect(client_of(&net, &[&address], 1)).await.unwrap();
-    for (seconds, is_closed) in [(10, false), (300, true)] {
+    for is_fixed in [false, true] {
+        let mut config = client_of(&net, &[&address], 1);
+        if !is_fixed {
+            config.tokens = throng_client::token_fn(|| std::future::ready(Ok(TOKEN.to_owned())));
+        }
+        let client = Client::connect(config).await.unwrap();
         edge.set(Admission::TokenExpired);
         client.drop_connection().await;
-        sleep(seconds * SECOND).await;
+        sleep(3_600 * SECOND).await;
         edge.set(Admission::Open);
         let code = client.opened().await.err().map(|reason| reason.code_name());
-        assert_eq!(code, is_closed.then_some("token_expired"));
+        assert_eq!(code, is_fixed.then_some("token_expired"));
     }
 }
 
