@@ -159,7 +159,7 @@ impl Client {
     }
 
     /// Returns the profiles of any number of users. Users for whom [`Self::profile`] returns `None` are omitted.
-    /// After two seconds without a session, so are those that the local store lacks, unless it lacks all.
+    /// The local store answers only if it has all of them, so look users up one by one on a screen that must work offline.
     pub async fn profiles(&self, users: &[UserId]) -> Result<HashMap<UserId, Profile>, RequestError> {
         let mut profiles = HashMap::new();
         // A long list must not take all request slots of the session.

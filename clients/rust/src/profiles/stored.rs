@@ -144,32 +144,21 @@ impl Client {
             .collect())
     }
 
-    /// Completes when stored values are better than waiting. An omitted user seems to have no profile, so an incomplete
-    /// result is the last resort of a client without a session.
+    /// Completes when stored values are better than waiting. All must be stored, because an omitted user seems to have no profile.
     async fn fall_back(&self, keys: &[Key]) -> Option<Vec<Option<Value>>> {
-        let is_offline = |state: &State| matches!(state, State::Connecting { .. });
-        let mut state = self.state();
-        if is_offline(&state.borrow()) {
-            let stored = self.load_profiles(keys).ok()?;
-            if stored.len() == keys.len() {
-                return Some(stored);
-            }
+        if !matches!(*self.state().borrow(), State::Connecting { .. }) {
+            sleep(FALLBACK_AFTER).await;
         }
-        sleep(FALLBACK_AFTER).await;
-        let stored = self
-            .load_profiles(keys)
-            .ok()
-            .filter(|stored| !stored.is_empty())?;
-        if stored.len() < keys.len() {
-            state.wait_for(is_offline).await.ok()?;
-        }
-        Some(stored)
+        let stored = self.load_profiles(keys).ok()?;
+        (stored.len() == keys.len()).then_some(stored)
     }
 
     /// The background task.
     async fn refresh_profiles(self) {
         let cache = &self.shared.profiles;
-        while self.opened().await.is_ok() {
+        let mut state = self.state();
+        // Not `opened`, which also fails for causes that the client outlasts.
+        while state.wait_for(|state| state.transport().is_some()).await.is_ok() {
             let batch = cache.outdated.take_batch();
             if batch.is_empty() {
                 cache.outdated.added.notified().await;

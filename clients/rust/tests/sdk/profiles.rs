@@ -1,10 +1,14 @@
 //! The profile cache: batching, invalidation and cancellation. The clock is paused, so request counts are exact.
 
 use std::collections::HashMap;
+use std::future::ready;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicU32;
 
 use futures_util::future::{FutureExt, join_all};
-use throng_client::{HeadingUpdate, MemberQuery, Place, ProfileUpdate, StoreError, Stored};
+use throng_client::{
+    HeadingUpdate, MemberQuery, Place, ProfileUpdate, StoreError, Stored, TokenError, token_fn,
+};
 use throng_protocol::message::ProfilesChanged;
 use tokio::time::sleep;
 
@@ -260,25 +264,30 @@ impl LocalStore for ProfileStore {
 }
 
 /// A client without a session, on the store of an earlier one that has read Ann, Bob (who has no profile) and a channel. The cluster
-/// has lost all names since.
-async fn restart_offline() -> (Arc<World>, Client) {
+/// has lost all names since. The client's first token fetches fail.
+async fn restart_offline(token_failures: u32) -> (Arc<World>, Client) {
     let (worlds, (group, channel)) = ([World::new(), World::new()], names());
     let store = Arc::new(ProfileStore::default());
-    let start = |world: &Arc<World>| {
+    let start = |world: &Arc<World>, failures: u32| {
         world.has_capabilities.store(true, Ordering::SeqCst);
         let net = Net::new(world);
         let mut config = client_of(&net, &[&net.edge("edge", 100).0], 1);
         config.store = store.clone();
+        let (tokens, fetches) = (config.tokens, AtomicU32::new(0));
+        config.tokens = token_fn(move || match fetches.fetch_add(1, Ordering::SeqCst) < failures {
+            true => ready(Err(TokenError("503".to_owned()))).boxed(),
+            false => tokens.token(),
+        });
         Client::start(config).unwrap()
     };
     let [before, now] = worlds;
     before.set_name("ann", "Ann");
     before.set_name("channel", "Hall");
-    let first = start(&before);
+    let first = start(&before, 0);
     first.profiles(&[user("ann"), user("bob")]).await.unwrap();
     first.channel_profile(&group, &channel).await.unwrap();
     first.close().await;
-    let client = start(&now);
+    let client = start(&now, token_failures);
     client.background().await;
     (now, client)
 }
@@ -290,7 +299,7 @@ fn stored_name(client: &Client, name: &str) -> Option<String> {
 
 #[tokio::test(start_paused = true)]
 async fn stored_profiles_serve_an_offline_start_and_are_refreshed_once_online() {
-    let ((world, client), (group, channel)) = (restart_offline().await, names());
+    let ((world, client), (group, channel)) = (restart_offline(8).await, names());
     let (started, mut changes) = (tokio::time::Instant::now(), client.profile_changes());
     assert_eq!(display_name(&client, "ann").await.unwrap(), "Ann");
     assert_eq!(display_name(&client, "bob").await, None);
@@ -299,27 +308,18 @@ async fn stored_profiles_serve_an_offline_start_and_are_refreshed_once_online() 
         "Hall"
     );
     assert_eq!(started.elapsed(), Duration::ZERO);
-    // A user who is not stored delays the others only briefly, and alone is not reported as having no profile.
-    assert_eq!(
-        client.profiles(&[user("ann"), user("cyd")]).await.unwrap().len(),
-        1
-    );
-    assert_eq!(
-        client.profile(&user("cyd")).await.unwrap_err().code_name(),
-        "timeout"
-    );
+    // A user who is not stored is not reported as having no profile.
+    let with_unknown = client.profiles(&[user("ann"), user("cyd")]).await;
+    assert_eq!(with_unknown.unwrap_err().code_name(), "timeout");
 
     world.set_name("ann", "Anna");
-    world.set_name("cyd", "Cyd");
     world.set_name("channel", "Lobby");
     client.foreground().await.unwrap();
+    assert!(matches!(client.opened().await, Err(CloseReason::Token(_))));
     let change = changes.recv().await.unwrap();
-    assert_eq!(change.users, ["ann", "bob", "cyd"].map(user));
+    assert_eq!(change.users, ["ann", "bob"].map(user));
     assert_eq!(change.groups, std::slice::from_ref(&group));
-    assert_eq!(
-        ["ann", "cyd"].map(|name| stored_name(&client, name).unwrap()),
-        ["Anna", "Cyd"]
-    );
+    assert_eq!(stored_name(&client, "ann").unwrap(), "Anna");
     assert_eq!(
         client.channel_profile(&group, &channel).await.unwrap().title,
         "Lobby"
@@ -328,7 +328,7 @@ async fn stored_profiles_serve_an_offline_start_and_are_refreshed_once_online() 
 
 #[tokio::test(start_paused = true)]
 async fn the_profile_of_an_erased_user_leaves_the_store_without_another_lookup() {
-    let (world, client) = restart_offline().await;
+    let (world, client) = restart_offline(0).await;
     client.foreground().await.unwrap();
     client.opened().await.unwrap();
     client.profile(&user("bob")).await.unwrap();
@@ -340,14 +340,14 @@ async fn the_profile_of_an_erased_user_leaves_the_store_without_another_lookup()
 
 #[tokio::test(start_paused = true)]
 async fn a_sign_out_erases_the_store_and_a_local_one_needs_no_network() {
-    let (_world, client) = restart_offline().await;
+    let (_world, client) = restart_offline(0).await;
     client.sign_out().await.unwrap_err();
     assert!(stored_name(&client, "ann").is_some());
     client.sign_out_locally().await.unwrap();
     assert_eq!(*client.state().borrow(), State::Closed(CloseReason::Local));
     assert_eq!(stored_name(&client, "ann"), None);
 
-    let (world, client) = restart_offline().await;
+    let (world, client) = restart_offline(0).await;
     world.has_capabilities.store(false, Ordering::SeqCst);
     client.foreground().await.unwrap();
     client.sign_out().await.unwrap();
