@@ -64,6 +64,9 @@ impl Database {
             is_deleted: false,
             connection: None,
         };
+        if mode == Mode::Recover {
+            recovery::resume(path).map_err(|error| database.error(error.into()))?;
+        }
         // Reopening must not depend on the working directory. SQLite also resolves URIs and symbolic links.
         let unread = database.connect().map_err(|error| database.error(error))?;
         database.path = match unread.path() {

@@ -5,7 +5,7 @@ use throng_client::{AnnotationMap, Annotations, ChannelNumber, Entry, Epoch, Seq
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::message::{Annotated, Page};
 
-use crate::error::{Result, failed};
+use crate::error::{Error, Kind, Result};
 
 /// The request id of a frame whose writer has dropped the annotations, as earlier releases do.
 const PLAIN: u64 = 1;
@@ -16,9 +16,14 @@ const ANNOTATED: u64 = 2;
 /// A stored entry with its annotations; `None` if they were dropped.
 pub type StoredEntry = (Entry, Option<Annotations>);
 
+/// SQLite has no checksums, so damage inside a value shows only here.
+fn damaged(error: impl std::fmt::Display) -> Error {
+    Kind::Damaged.error(error)
+}
+
 fn frame(bytes: &[u8]) -> Result<Frame> {
-    let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(failed)?;
-    frame.ok_or_else(|| failed("a cached frame is truncated"))
+    let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(damaged)?;
+    frame.ok_or_else(|| damaged("a cached frame is truncated"))
 }
 
 pub fn of_entry(entry: &Entry, annotations: Option<&AnnotationMap>) -> Bytes {
@@ -43,12 +48,12 @@ pub fn of_entry(entry: &Entry, annotations: Option<&AnnotationMap>) -> Bytes {
 }
 
 pub fn entry(bytes: &[u8]) -> Result<StoredEntry> {
-    let mut page = Annotated::<Page>::decode(&frame(bytes)?).map_err(failed)?;
+    let mut page = Annotated::<Page>::decode(&frame(bytes)?).map_err(damaged)?;
     let entry = page
         .frame
         .entries
         .pop()
-        .ok_or_else(|| failed("a cached frame has no entry"))?;
+        .ok_or_else(|| damaged("a cached frame has no entry"))?;
     let annotations = page.annotations.remove(entry.seq).unwrap_or_default();
     Ok((entry, (page.frame.request == ANNOTATED).then_some(annotations)))
 }

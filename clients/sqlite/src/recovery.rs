@@ -62,6 +62,15 @@ pub fn recover(path: &Path, user: &UserId, reason: String) -> Result<StoreDamage
     })
 }
 
+/// Completes a recovery that was interrupted between its two renames.
+pub fn resume(path: &Path) -> io::Result<()> {
+    let replacement = files::beside(path, files::REPLACEMENT);
+    match !path.exists() && replacement.exists() && files::beside(path, files::DAMAGED).exists() {
+        true => files::move_database(&replacement, path),
+        false => Ok(()),
+    }
+}
+
 fn salvage(path: &Path, user: &UserId) -> Result<(Vec<sends::Record>, Vec<Place>)> {
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
     connection.busy_timeout(schema::BUSY_TIMEOUT)?;

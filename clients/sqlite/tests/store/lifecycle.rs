@@ -323,6 +323,31 @@ fn a_damaged_file_is_set_aside_and_the_readable_messages_are_recovered() {
 }
 
 #[test]
+fn a_recovery_that_a_kill_has_interrupted_keeps_the_outbox() {
+    let disk = Disk::with_outbox(2);
+    fs::rename(&disk.path, disk.file("ann.db-new")).unwrap();
+    fs::write(disk.file("ann.db-damaged"), "garbage").unwrap();
+    assert_eq!(outbox(&disk.recover()), [1, 2]);
+}
+
+#[test]
+fn a_cached_entry_that_does_not_decode_is_damage() {
+    let (disk, place) = (Disk::with_outbox(2), position(1));
+    open(&disk.path).save_position_at_once(&place).unwrap();
+    drop(disk.sql(
+        "UPDATE channels SET epoch = 1;
+         INSERT INTO stretches SELECT id, 1, 1, 1 FROM channels;
+         INSERT INTO entries SELECT id, 1, 0, 0, x'00' FROM channels",
+    ));
+    let store = disk.recover();
+    let mut timeline = Timeline::default();
+    store
+        .fill(&place.group, &place.channel, &mut timeline, Seq(0))
+        .unwrap();
+    assert_eq!(store.damage().unwrap().recovered_messages, 2);
+}
+
+#[test]
 fn damage_that_a_later_write_finds_costs_only_the_cache() {
     let disk = Disk::with_outbox(2);
     let store = open(&disk.path);
