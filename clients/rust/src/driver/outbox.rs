@@ -407,10 +407,30 @@ impl Driver {
             let text = format!("cannot remove the message from the local store: {error}");
             return drop(reply.send(Err(RequestError::local(Class::Retryable, text))));
         }
+        // A `send` that repeats the message would store it too.
+        let is_repeat = |(other, pending): &(&u64, &PendingMessage)| {
+            **other != number && pending.id() == id && pending.unsent.has_channel_of(&message)
+        };
+        let list = self.outbox.list.borrow();
+        let repeats = Vec::from_iter(list.messages.iter().filter(is_repeat).map(|(other, _)| *other));
+        drop(list);
+        for repeat in repeats {
+            self.withdraw(repeat, oneshot::channel().0);
+        }
+        self.withdraw(number, reply);
+    }
+
+    fn withdraw(&mut self, number: u64, reply: Answered<CancelOutcome>) {
         self.outbox.cancels.push((number, reply));
         match self.op_of(number) {
             Some(op) => self.machine.cancel_send(self.now_ms(), op),
-            None => self.cancelled(number, message.first_attempt_ms.is_some()),
+            None => {
+                let message = self.outbox.message(number);
+                self.cancelled(
+                    number,
+                    message.is_some_and(|message| message.first_attempt_ms.is_some()),
+                );
+            }
         }
     }
 

@@ -409,7 +409,8 @@ async fn a_cancel_reports_whether_the_message_is_stored() {
     );
 
     let id = ClientMessageId(7);
-    let (sent, cancelled) = tokio::join!(client.send_with_id(&group, &channel, id, "awaited"), async {
+    let send = || client.send_with_id(&group, &channel, id, "awaited");
+    let (sent, repeated, cancelled) = tokio::join!(send(), send(), async {
         until(&client, |outbox| outbox.get(id).is_some()).await;
         client.cancel_send(id).await
     });
@@ -417,6 +418,7 @@ async fn a_cancel_reports_whether_the_message_is_stored() {
         (sent.unwrap_err().code_name(), cancelled),
         ("cancelled", Ok(CancelOutcome::Cancelled))
     );
+    assert_eq!(repeated.unwrap_err().code_name(), "cancelled");
     client.set_network_available(true).await;
     enqueue(&client, OutgoingMessage::new("last")).await;
     assert_eq!(phone.drained(&client).await, ["in flight", "last"]);
