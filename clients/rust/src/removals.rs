@@ -162,12 +162,13 @@ impl Client {
             is_internal: true,
             ..self.clone()
         };
-        let mut state = self.state();
+        // Before the spawn: it may read the store, which a start in the background must have released when it returns.
+        let (mut state, task) = (self.state(), task(client));
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 _ = state.wait_for(|state| matches!(state, State::Closed(_))) => {}
-                () = task(client) => {}
+                () = task => {}
             }
         });
     }

@@ -78,7 +78,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(self.load()?.sends.into_iter().map(Into::into).collect())
     }
 
-    /// Removes a message that was acknowledged or has failed.
+    /// Removes a message that was acknowledged or cancelled, or one of `send` that has failed.
     fn remove_send(
         &self,
         group: &GroupId,
@@ -96,7 +96,8 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         self.save_position(place)
     }
 
-    /// How long a message is retried, including time offline; `None` uses the client's `request_deadline`.
+    /// How long a message is retried, including time offline; `None` uses the client's `request_deadline` for `send`,
+    /// and 30 days for `enqueue`.
     fn sends_wait(&self) -> Option<Duration> {
         None
     }
