@@ -4,10 +4,11 @@ import type { Client } from './client.ts';
 import { type ErrorCode, ThrongError } from './errors.ts';
 import { upload } from './files.ts';
 import { serializable } from './json.ts';
+import { afterUpdates } from './kept.ts';
 import { type Body, keyOf, type Place, type Position } from './model.ts';
 import { Queues } from './queues.ts';
 import { OUTBOX_REJECTING } from './signatures.ts';
-import type { Outgoing, Store } from './store.ts';
+import { memoryStore, type Outgoing, type Store } from './store.ts';
 import { encode } from './wire/flat.ts';
 import { type EnqueueOptions, outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
 
@@ -79,7 +80,7 @@ export class Outbox {
   /** @internal */
   constructor(
     private readonly client: Client,
-    private readonly store: Store,
+    private store: Store,
     private readonly name: string,
     private readonly changed: () => void,
     private readonly dropped: (message: Outgoing, error: ThrongError) => void,
@@ -87,7 +88,7 @@ export class Outbox {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
     this.tabs.onmessage = ({ data }: MessageEvent<Place | { isSignedOut: true } | { key: bigint; fate: Fate; isDropped?: boolean }>) => {
-      if ('isSignedOut' in data) this.erase().catch((error: Error) => client.warn(`the store was not erased: ${error.message}`));
+      if ('isSignedOut' in data) this.detach();
       else if ('fate' in data) this.met(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
       // Whoever comes after that tab finds nothing, unless it was closed before it was done.
       else void this.send(data);
@@ -153,7 +154,7 @@ export class Outbox {
     return pending();
   }
 
-  /** @internal Closes the client and erases its store. The other tabs of the store do the same, because their writes would recreate it. */
+  /** @internal Closes the client and erases its store. The other tabs of the store close too, because their writes would recreate it. */
   async signOut(): Promise<void> {
     if (this.name && this.store.erase && typeof BroadcastChannel !== 'undefined') {
       // The channel of a closed client is closed.
@@ -161,14 +162,18 @@ export class Outbox {
       tabs.postMessage({ isSignedOut: true });
       tabs.close();
     }
-    await this.erase();
+    const { store } = this;
+    this.detach();
+    await afterUpdates(store, async () => store.erase?.());
   }
 
-  private async erase(): Promise<void> {
+  /** Closes the client. Its chats still write when they are released, so it gets a store that the next user cannot see. */
+  private detach(): void {
+    this.store = memoryStore();
+    Object.assign(this.client, { store: this.store });
     this.client.close();
     this.all = [];
     this.changed();
-    await this.store.erase?.();
   }
 
   private async enqueue(message: Outgoing): Promise<Fate> {

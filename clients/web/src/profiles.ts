@@ -59,8 +59,6 @@ export const FRESH_MS = 300_000;
 const GROUP = '';
 /** The key of the last {@link CACHED_MAX} profiles in the store. */
 const STORED = 'profiles';
-/** Without a connection, a lookup waits this long for users that the store lacks, and then omits them. */
-const MISSING_WAIT_MS = 2_000;
 
 /** By user, or by group and channel. `undefined` records that there is no profile. */
 type Stored = Map<string, Profile | Heading | undefined>;
@@ -159,13 +157,12 @@ export class Profiles {
   }
 
   private async lookUp<Value>(cache: Cache<Value>, prefix: string, names: string[]): Promise<(Value | undefined)[]> {
-    const { connection, host } = this.client;
+    const { connection } = this.client;
     const fresh = Promise.all(names.map((name) => cache.get(name)));
     const fallBack = async (): Promise<(Value | undefined)[]> => {
       const stored = await this.loadStored();
-      const count = names.filter((name) => stored.has(prefix + name)).length;
-      if (count > 0 && count < names.length) await new Promise<void>((resolve) => host.after(MISSING_WAIT_MS, resolve));
-      if (count === 0 || connection.session || connection.isClosed) return fresh;
+      // An omitted user would seem to have no profile.
+      if (!names.every((name) => stored.has(prefix + name)) || connection.session || connection.isClosed) return fresh;
       this.hasServedStored = true;
       return names.map((name) => stored.get(prefix + name) as Value | undefined);
     };

@@ -210,11 +210,13 @@ test('sign-out closes the client and erases its store only once the device is re
   scene.refusal = 303;
   await assert.rejects(notifier(scene.client).signOut(), { code: 'forbidden' });
   assert.equal(scene.client.state.is, 'open');
-  assert.ok(await scene.client.store.get('user'));
+  const { store } = scene.client;
+  assert.ok(await store.get('user'));
   scene.refusal = 0;
   await notifier(scene.client).signOut();
   assert.deepEqual([scene.last('RemoveDevice').name, scene.client.state.is], ['laptop', 'closed']);
-  assert.equal(await scene.client.store.get('user'), undefined);
+  await scene.client.store.set('late', 1);
+  assert.deepEqual([await store.get('user'), await store.get('late')], [undefined, undefined]);
 });
 
 test('an older edge gets no activity, refuses settings, and lets the user sign out', async (t) => {

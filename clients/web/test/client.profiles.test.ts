@@ -134,11 +134,10 @@ test('stored profiles answer an offline start, are announced once online, and le
   });
   const client = open(t, { store, token: () => token });
   const changes = client.profileChanges();
-  const { after } = client.host;
-  t.mock.method(client.host, 'after', (ms: number, call: () => void) => after(ms === 2_000 && client.state.is !== 'open' ? 0 : ms, call));
+  const withUnknown = client.profiles(['ann', 'bob']);
   assert.deepEqual([await nameOf(client, 'ann'), await nameOf(client, 'nobody'), (await client.channelProfile('town', 'a')).title], ['1', undefined, 'a 2']);
-  assert.deepEqual([...(await client.profiles(['ann', 'bob'])).keys()], ['ann']);
   goOnline('token');
+  assert.deepEqual([...(await withUnknown).keys()], ['ann', 'bob']);
   assert.ok((await changes.next()).value.all);
   assert.notEqual(await nameOf(client, 'ann'), '1');
 });

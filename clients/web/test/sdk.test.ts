@@ -200,13 +200,13 @@ async function erasesAtSignOut(): Promise<void> {
   const page = await device(offline);
   await enqueue(page, ['unsent'], 1);
   const other = await start(await newTab(page.browserContext()), offline);
+  const erased = await page.evaluateHandle(() => sdk.client.store);
   await page.evaluate(() => sdk.client.signOutLocally());
   await until(other, () => sdk.client.state.is === 'closed');
   for (const tab of [page, other]) await tab.evaluate(() => sdk.client.store.set('late', 1));
   await page.waitForFunction(async () => (await indexedDB.databases()).length === 0, { polling: 50 });
   // The next client can use the same store.
-  const stored = await page.evaluate(async () => {
-    const { store } = sdk.client;
+  const stored = await erased.evaluate(async (store) => {
     await store.get('user');
     await store.set('next', 1);
     return [await store.outgoing(), (await store.get('late')) ?? null, (await indexedDB.databases()).length];
