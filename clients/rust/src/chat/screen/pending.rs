@@ -3,9 +3,10 @@
 //! The outbox drops a message at its ack, and the timeline gains it at its delivery. Either may come first, so the rows are those
 //! of the outbox, plus the acknowledged messages that the timeline still lacks, minus the messages that it already has.
 
+use std::collections::HashMap;
+
 use throng_protocol::ids::{ClientMessageId, Position, UserId};
 use throng_protocol::message::Entry;
-use throng_protocol::sort::sort_by;
 use throng_protocol::timeline::{Shown, Timeline};
 
 use super::Screen;
@@ -69,29 +70,27 @@ impl Screen {
             .collect();
         self.forget_arrived(timeline);
         let Handover { acked, delivered } = &mut *self.handover.lock();
-        let is_unsent = |id| unsent.iter().any(|message| message.id() == id);
-        let acked = acked.iter().map(|(_, message)| message);
-        let all: Vec<&PendingMessage> = acked
-            .filter(|message| !is_unsent(message.id()))
-            .chain(&unsent)
-            .collect();
-
-        let mut by_id = all.clone();
-        sort_by(&mut by_id, |one, other| one.id().0.cmp(&other.id().0));
-        let find = |id: ClientMessageId| by_id.binary_search_by_key(&id.0, |message| message.id().0);
-        delivered.retain(|id| find(*id).is_ok());
-        for entry in timeline.messages().take_while(|_| !all.is_empty()) {
+        if unsent.is_empty() && acked.is_empty() {
+            delivered.clear();
+            return Vec::new();
+        }
+        let all = || acked.iter().map(|(_, message)| message).chain(&unsent);
+        // For a message that is in both lists, this keeps the outbox's copy.
+        let mut waiting: HashMap<u64, &PendingMessage> =
+            all().map(|message| (message.id().0, message)).collect();
+        delivered.retain(|id| waiting.remove(&id.0).is_some());
+        for entry in timeline.messages() {
             let id = entry.client_message_id;
-            if let Ok(found) = find(id)
-                && is_stored_as(by_id[found], entry, user)
-                && !delivered.contains(&id)
+            if waiting
+                .get(&id.0)
+                .is_some_and(|message| is_stored_as(message, entry, user))
             {
+                waiting.remove(&id.0);
                 delivered.push(id);
             }
         }
-        let shown = all
-            .into_iter()
-            .filter(|message| !delivered.contains(&message.id()));
-        shown.cloned().collect()
+        all()
+            .filter_map(|message| waiting.remove(&message.id().0).cloned())
+            .collect()
     }
 }
