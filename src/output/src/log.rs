@@ -14,7 +14,7 @@ use crate::tell;
 
 /// The log filter if `RUST_LOG` is unset or invalid. The silenced modules of openraft only repeat, for every shard and message, a failure
 /// that the store or the replica has logged, or report a step of a membership change that another task has completed or will retry.
-const DEFAULT_FILTER: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
+const DEFAULT_FILTER: &str = "warn,openraft=error,throng=info,throng_client=warn,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
                      openraft::raft::raft_inner=off,openraft::raft::stream_append=off,openraft::raft::api::management=off";
 
 /// The prefixes by which a bare word in `RUST_LOG` is recognized as a log target. Any other bare word must be a level.

@@ -27,7 +27,7 @@ impl Driver {
             _ => return false,
         }
         // Only the code is logged: the error of a token source is the application's text, and may quote a token.
-        tracing::warn!(code = reason.code_name(), "cannot open a session; retrying");
+        tracing::info!(code = reason.code_name(), "cannot open a session; retrying");
         self.login_failures = self.login_failures.saturating_add(1);
         self.welcomed = false;
         self.failure = Some(reason.to_string());
