@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use throng_client::{ClientConfig, DeviceId, NameError, TokenError, TokenSource, Trust, UserId, token_fn};
+use throng_client::{ClientConfig, DeviceId, NameError, TokenError, TokenSource, Trust, UserId};
 use throng_client_sqlite::SqliteStore;
 
 use crate::client::Session;
@@ -67,6 +68,9 @@ pub struct StartOptions {
     /// Only reads the store, which must exist, and does not send its outbox.
     #[uniffi(default)]
     pub read_only: bool,
+    /// The token source always returns the same token, so its expiry closes the client.
+    #[uniffi(default)]
+    pub has_fixed_token: bool,
 }
 
 /// Omits the proxy, which may have a password.
@@ -106,7 +110,11 @@ pub(crate) fn session(
     let device = DeviceId::try_from(config.device.as_str()).map_err(|error| invalid("device", &error))?;
     let user = config.user.as_deref().map(UserId::try_from);
     let store = open_store(&config, user.as_ref(), options.read_only)?;
-    let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device.clone());
+    let source = ForeignTokens {
+        tokens: Arc::downgrade(&tokens),
+        is_fixed: options.has_fixed_token,
+    };
+    let mut settings = ClientConfig::new(config.edges, trust, Arc::new(source), device.clone());
     settings.requests_max = REQUESTS_MAX;
     if let Some(server_name) = config.server_name {
         settings.server_name = server_name;
@@ -157,19 +165,27 @@ fn invalid(argument: &str, error: &dyn fmt::Display) -> Failure {
 }
 
 /// Calls the application's token source on a thread that may block, without owning it.
-fn token_source(tokens: &Arc<dyn Tokens>) -> Arc<dyn TokenSource> {
-    let lent = Arc::downgrade(tokens);
-    token_fn(move || {
-        let lent = Weak::clone(&lent);
+struct ForeignTokens {
+    tokens: Weak<dyn Tokens>,
+    is_fixed: bool,
+}
+
+impl TokenSource for ForeignTokens {
+    fn is_fixed(&self) -> bool {
+        self.is_fixed
+    }
+
+    fn token(&self) -> BoxFuture<'static, Result<String, TokenError>> {
+        let lent = Weak::clone(&self.tokens);
         let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
             Some(tokens) => tokens.token(),
             None => Err(NoToken::Because {
                 detail: "the application has released the client".to_owned(),
             }),
         });
-        async move {
+        Box::pin(async move {
             let token = asked.await.map_err(|error| TokenError(error.to_string()))?;
             token.map_err(|error| TokenError(error.to_string()))
-        }
-    })
+        })
+    }
 }

@@ -1,11 +1,14 @@
 """The behaviour that is specific to Python, and that the scenario of all SDKs therefore leaves out."""
 
 import asyncio
+import hmac
 import inspect
+import json
 import os
 import re
 import sys
 import time
+from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -33,7 +36,7 @@ from throng import (
 
 T = TypeVar("T")
 
-edge, ca, ann_token, bob_token = sys.argv[1:]
+edge, ca, ann_token, bob_token, cluster_file = sys.argv[1:]
 
 
 async def cancel_wait(events: AsyncIterator[T]) -> None:
@@ -216,7 +219,27 @@ async def assert_raises(
         raise AssertionError(f"no error that matches {pattern}: {call}")
 
 
+def expired(token: str) -> str:
+    header, claims, _ = token.split(".")
+    old = {
+        **json.loads(urlsafe_b64decode(claims + "==")),
+        "iat": int(time.time()) - 7200,
+        "exp": int(time.time()) - 3600,
+    }
+    signed = f"{header}.{urlsafe_b64encode(json.dumps(old).encode()).decode().rstrip('=')}"
+    secret = json.loads(Path(cluster_file).read_text())["app_secret"]
+    return f"{signed}.{urlsafe_b64encode(hmac.digest(secret.encode(), signed.encode(), 'sha256')).decode().rstrip('=')}"
+
+
+async def an_expired_string_token_closes_the_client() -> None:
+    client = Client([edge], ca, expired(ann_token))
+    await client.start()
+    states = [state async for state in client.states()]
+    assert (states[-1].status, states[-1].code) == (Status.CLOSED, "token_expired"), states
+
+
 async def main() -> None:
+    await an_expired_string_token_closes_the_client()
     async with Client([edge], ca, ann_token) as ann, Client([edge], ca, bob_token) as bob:
         assert ann.user == "ann"
         await ann.create_group("idioms")

@@ -121,6 +121,7 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
             ca=ca if isinstance(ca, bytes) else None,
             proxy=native_optional_text("proxy", proxy),
             read_only=native_flag("read_only", read_only),
+            has_fixed_token=isinstance(token, str),
         )
         self._delivered = {}
         self._token = native_text("token", token) if isinstance(token, str) else token

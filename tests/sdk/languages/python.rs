@@ -161,7 +161,11 @@ async fn the_page_the_example_and_the_tests_of_the_package_run() {
     let directory = stage.dir().display().to_string();
     run(Path::new("tests/released.py"), &[&directory]);
     run(Path::new("tests/fork.py"), &[&directory]);
-    run(Path::new("tests/idioms.py"), &[&stage.token("bob")]);
+    let cluster_file = stage.cluster_file().display().to_string();
+    run(
+        Path::new("tests/idioms.py"),
+        &[&stage.token("bob"), &cluster_file],
+    );
     example::answers_a_mention(&stage, python("examples/bot/bot.py")).await;
 
     let bot = program("direct-chats", "## The inbox", "python");

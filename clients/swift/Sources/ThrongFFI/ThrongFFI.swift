@@ -9554,6 +9554,10 @@ public struct StartOptions: Equatable, Hashable {
      * Only reads the store, which must exist, and does not send its outbox.
      */
     public let readOnly: Bool
+    /**
+     * The token source always returns the same token, so its expiry closes the client.
+     */
+    public let hasFixedToken: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -9572,12 +9576,16 @@ public struct StartOptions: Equatable, Hashable {
          */proxy: String? = nil, 
         /**
          * Only reads the store, which must exist, and does not send its outbox.
-         */readOnly: Bool = false) {
+         */readOnly: Bool = false, 
+        /**
+         * The token source always returns the same token, so its expiry closes the client.
+         */hasFixedToken: Bool = false) {
         self.inBackground = inBackground
         self.ca = ca
         self.systemRoots = systemRoots
         self.proxy = proxy
         self.readOnly = readOnly
+        self.hasFixedToken = hasFixedToken
     }
 
     
@@ -9600,7 +9608,8 @@ public struct FfiConverterTypeStartOptions: FfiConverterRustBuffer {
                 ca: FfiConverterOptionData.read(from: &buf), 
                 systemRoots: FfiConverterOptionSequenceData.read(from: &buf), 
                 proxy: FfiConverterOptionString.read(from: &buf), 
-                readOnly: FfiConverterBool.read(from: &buf)
+                readOnly: FfiConverterBool.read(from: &buf), 
+                hasFixedToken: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -9610,6 +9619,7 @@ public struct FfiConverterTypeStartOptions: FfiConverterRustBuffer {
         FfiConverterOptionSequenceData.write(value.systemRoots, into: &buf)
         FfiConverterOptionString.write(value.proxy, into: &buf)
         FfiConverterBool.write(value.readOnly, into: &buf)
+        FfiConverterBool.write(value.hasFixedToken, into: &buf)
     }
 }
 
