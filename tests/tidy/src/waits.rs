@@ -93,6 +93,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
+        "clients/rust/tests/sdk/net.rs",
+        "simulates the retransmission timer of a handshake; the clock is paused",
+    ),
+    (
+        "protocol/transport/src/client_socket.rs",
+        "polls the local address, because the replacement of a socket causes no event",
+    ),
+    (
         "clients/rust/tests/sdk/lists.rs",
         "frames must arrive while no list is waiting for them; the clock is paused",
     ),
