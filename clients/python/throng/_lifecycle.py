@@ -173,14 +173,16 @@ class LifecycleMethods(OutboxMethods):
     async def sign_out(self) -> None:
         """Removes this device's registration, closes, and erases the store. After an `Error` the client stays open."""
         await self._request(ffi.Command.UNREGISTER())
-        await self.close()
-        await self._request(ffi.Command.CLEAR_STORE())
+        await asyncio.shield(self._close_and_erase(ffi.Command.CLEAR_STORE()))
 
     async def sign_out_locally(self) -> None:
         """Closes, and deletes the store with its outbox. It needs no network, and the device stays registered."""
+        await asyncio.shield(self._close_and_erase(ffi.Command.ERASE_STORE()))
+
+    async def _close_and_erase(self, erase: object) -> None:
         self._delivered.clear()
         await self.close()
         if self._client is not None:
-            await self._request(ffi.Command.ERASE_STORE())
+            await self._request(erase)
         elif self._config.store is not None:
             await self.delete_store(self._config.store)

@@ -9,6 +9,7 @@ from . import _convert
 from ._arguments import native_list, native_local_file, native_millis, native_number, native_outgoing
 from ._calls import Calls
 from ._convert import ffi
+from ._errors import translated
 from ._files import put
 from ._fork import is_owned, owned
 from ._messages import Attachment, Mentions, Place, Quote
@@ -75,10 +76,11 @@ class OutboxMethods(Calls):
         Returns how many are still pending; failed ones do not count. Cancelling the call ends the flush.
         """
         command = ffi.Command.FLUSH(native_millis("timeout", timeout))
-        if self._uploader is not None:
-            # It may have ended with an earlier event loop.
-            self._start_uploader()
-        return int((await self._request(command)).count)
+        with translated():
+            flush = owned(self._started().submit(command))
+            # The uploader may have ended with an earlier event loop, or a cancelled `start` may not have started it.
+            await self._resume_uploads()
+            return int((await flush.reply()).count)
 
     async def _resume_uploads(self) -> None:
         view = await owned(self._client.outbox()).next(None)

@@ -55,8 +55,8 @@ class ThreadMethods(Calls):
         return self._view(group, channel, ffi.ViewKind.PINS())
 
     async def open_pins_view(self, group: str, channel: str) -> Chat:
-        """Like `pins_view`, but reads the store off the event loop."""
-        return await self._open_view(group, channel, ffi.ViewKind.PINS(), None)
+        """Like `pins_view`, but reads the store off the event loop, and lets the channel's other views evict."""
+        return await self._open_view(group, channel, ffi.ViewKind.PINS(), WINDOW)
 
     async def receipts(self, group: str, channel: str) -> dict[str, Place]:
         """Returns the last entry that each other member of a direct chat or capped group has read."""

@@ -51,9 +51,9 @@ extension Client {
     /// Opens a live view of the pinned messages.
     public func pinsView(group: String, channel: String) throws -> Chat { try view(.pins, group, channel) }
 
-    /// Like `pinsView`, but reads the store off the calling thread.
+    /// Like `pinsView`, but reads the store off the calling thread, and lets the channel's other views evict messages.
     public func openPinsView(group: String, channel: String) async throws -> Chat {
-        try await openView(.pins, group, channel, window: nil)
+        try await openView(.pins, group, channel, window: 1000)
     }
 
     /// Returns the last entry that each other member of a direct chat or capped group has read.

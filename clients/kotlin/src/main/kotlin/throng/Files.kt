@@ -162,6 +162,7 @@ private suspend fun transfer(url: String, progress: Progress, exchange: HttpURLC
         val connection = runCatching { URI(url).toURL().openConnection() as HttpURLConnection }.getOrElse { throw transferFailed("no HTTP URL") }
         connection.instanceFollowRedirects = false
         connection.useCaches = false
+        connection.connectTimeout = STALL_MS
         connection.readTimeout = STALL_MS
         val done = AtomicLong()
         val copy: (InputStream, OutputStream, Long) -> Unit = { input, output, total ->
@@ -174,6 +175,8 @@ private suspend fun transfer(url: String, progress: Progress, exchange: HttpURLC
             if (done.get() < total) throw IOException("the file is incomplete")
         }
         val worker = CoroutineScope(Dispatchers.IO).async { connection.exchange(copy) }
+        // An earlier `disconnect` does nothing while the worker is still connecting.
+        worker.invokeOnCompletion { failure -> if (failure != null) connection.disconnect() }
         try {
             do {
                 val before = done.get()

@@ -75,8 +75,8 @@ sealed class ThreadMethods {
     /** Opens a live view of [pins]. */
     fun pinsView(group: String, channel: String): Chat = view(group, channel, ViewKind.Pins)
 
-    /** Like [pinsView], but reads the store on a background thread. */
-    suspend fun openPinsView(group: String, channel: String): Chat = openView(group, channel, ViewKind.Pins, null)
+    /** Like [pinsView], but reads the store on a background thread, and lets the channel's other views evict messages. */
+    suspend fun openPinsView(group: String, channel: String): Chat = openView(group, channel, ViewKind.Pins, WINDOW)
 
     /** Returns the last entry that each other member of a direct chat or capped group has read. */
     suspend fun receipts(group: String, channel: String): Map<String, Place> {
