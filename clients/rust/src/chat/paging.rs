@@ -154,6 +154,9 @@ impl Screen {
         };
         let (mut page, mut replayed, mut anchor) = (Timeline::default(), Timeline::default(), Seq(0));
         fill(&mut page, before)?;
+        if page.last().is_none() {
+            return Ok(());
+        }
         for _ in 0..REPLAY_PAGES_MAX {
             fill(&mut replayed, anchor)?;
             match replayed.first() {
