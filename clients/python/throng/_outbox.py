@@ -71,7 +71,7 @@ class OutboxMethods(Calls):
         return CancelOutcome[reply.outcome.name]
 
     async def flush(self, timeout: int | timedelta) -> int:  # noqa: ASYNC109 - its end is a result, not an error
-        """Sends the pending messages, even in the background, for at most `timeout` (a number means seconds).
+        """Sends the pending messages, even in the background, for at most `timeout` (an int means seconds).
 
         Returns how many are still pending; failed ones do not count. Cancelling the call ends the flush.
         """

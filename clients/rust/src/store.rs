@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_protocol::channel_list::ChannelList;
-use throng_protocol::ids::{ChannelId, ClientMessageId, Epoch, GroupId, Position, Seq, Ts};
+use throng_protocol::ids::{ChannelId, ClientMessageId, Epoch, GroupId, Position, Seq, Ts, UserId};
 use throng_protocol::message::Place;
 use throng_protocol::session::client::Draft;
 use throng_protocol::timeline::{Stale, Timeline};
@@ -99,6 +99,11 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     /// How long a message is retried, including time offline; `None` uses the client's `request_deadline` for `send`,
     /// and 30 days for `enqueue`.
     fn sends_wait(&self) -> Option<Duration> {
+        None
+    }
+
+    /// The user whose data this is. A token of anybody else closes the client before it sends anything.
+    fn owner(&self) -> Option<&UserId> {
         None
     }
 

@@ -50,6 +50,7 @@ pub struct SqliteStore {
     queue: Arc<Queue>,
     writer: Option<JoinHandle<()>>,
     sends_wait: Option<Duration>,
+    user: UserId,
     mode: Mode,
     files_dir: Option<PathBuf>,
     damage: Arc<OnceLock<StoreDamage>>,
@@ -142,6 +143,7 @@ impl SqliteStore {
             queue,
             writer: Some(writer.map_err(failed)?),
             sends_wait: None,
+            user: user.clone(),
             mode,
             files_dir,
             damage,
@@ -349,6 +351,10 @@ impl LocalStore for SqliteStore {
 
     fn clear(&self) -> Result<(), StoreError> {
         self.queue.transition(&|database| database.erase(State::Cleared))
+    }
+
+    fn owner(&self) -> Option<&UserId> {
+        Some(&self.user)
     }
 
     fn files_dir(&self) -> Option<&Path> {

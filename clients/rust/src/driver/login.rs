@@ -4,6 +4,8 @@
 //! first session get the error.
 
 use throng_protocol::code::Code;
+use throng_protocol::frame::Frame;
+use throng_protocol::message::Welcome;
 
 use super::Driver;
 use crate::error::CloseReason;
@@ -14,6 +16,17 @@ const HURRIED_MAX: u32 = 8;
 impl Driver {
     pub(super) fn may_hurry(&self) -> bool {
         self.login_failures < HURRIED_MAX
+    }
+
+    /// The reason to close, if this frame opens a session for another user than the store's, who would send its outbox.
+    pub(super) fn refuse_other_user(&self, frame: &Frame) -> Option<CloseReason> {
+        let owner = self.config.store.owner().filter(|_| !self.welcomed)?;
+        let user = Welcome::decode(frame).ok()?.user;
+        (user != *owner).then(|| CloseReason::Refused {
+            code: Some(Code::TokenInvalid),
+            number: Code::TokenInvalid.number(),
+            text: format!("the store belongs to {owner}, but the token is for {user}: use one client and one store per user"),
+        })
     }
 
     /// Notes a failure and returns true, if the client retries after it.

@@ -192,6 +192,9 @@ impl Driver {
                 self.take_some_commands(CALLS_PER_TURN);
             }
             Input::Frame(Ok(Some(frame))) => {
+                if let Some(reason) = self.refuse_other_user(&frame) {
+                    return Some(Leave::Close(reason, None));
+                }
                 if let Err(error) = self.handle_responses(online, &frame) {
                     return Some(self.stream_failed(online, &error).await);
                 }

@@ -26,6 +26,7 @@ struct Disk {
     first: OnceLock<Bytes>,
     files: PathBuf,
     window: Mutex<Duration>,
+    owner: OnceLock<UserId>,
 }
 
 impl Disk {
@@ -78,6 +79,10 @@ impl LocalStore for Disk {
 
     fn sends_wait(&self) -> Option<Duration> {
         Some(*self.window.lock().unwrap())
+    }
+
+    fn owner(&self) -> Option<&UserId> {
+        self.owner.get()
     }
 
     fn files_dir(&self) -> Option<&Path> {
@@ -136,6 +141,7 @@ impl Phone {
             first: OnceLock::new(),
             files: dir.path().join("outbox"),
             window: Mutex::new(WINDOW),
+            owner: OnceLock::new(),
         });
         std::fs::create_dir(&disk.files).unwrap();
         let mut config = client_of(&net, &[&address], 7);
@@ -561,4 +567,16 @@ async fn enqueue_refuses_what_it_cannot_send_and_keeps_nothing_of_it() {
     }
     assert_eq!(refusal(&client, numbered("other", 1)).await, "already_exists");
     assert_eq!(refusal(&client, numbered("text", 501)).await, "too_many_requests");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_token_of_another_user_sends_nothing_from_the_store() {
+    let (phone, (group, channel)) = (Phone::new(), names());
+    phone.disk.owner.set(UserId::new("previous").unwrap()).unwrap();
+    let client = phone.start_offline().await;
+    enqueue(&client, OutgoingMessage::new("private")).await;
+    client.set_network_available(true).await;
+    assert_eq!(client.opened().await.unwrap_err().code_name(), "token_invalid");
+    assert!(phone.world.log(&group, &channel).is_empty());
+    assert_eq!(phone.disk.load_unsent().unwrap()[0].first_attempt_ms(), None);
 }
