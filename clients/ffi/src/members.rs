@@ -96,7 +96,6 @@ pub(crate) async fn find(client: &Client, group: &GroupId, users: &[String]) -> 
     Ok(Reply::NamedMembers { members })
 }
 
-/// Returns the profiles in the order of `users`.
 impl From<throng_client::Profile> for Profile {
     fn from(profile: throng_client::Profile) -> Self {
         Self {
@@ -115,6 +114,7 @@ pub(crate) fn stored_profile(client: &Client, user: &str) -> Outcome {
     })
 }
 
+/// Returns the profiles in the order of `users`.
 pub(crate) async fn profiles(client: &Client, users: &[String]) -> Outcome {
     let users = parse("users", users)?;
     let mut found = client.profiles(&users).await?;

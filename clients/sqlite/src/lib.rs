@@ -107,7 +107,7 @@ impl SqliteStore {
     }
 
     /// Retries each message for up to `wait`, including time offline, instead of the client's `request_deadline`. The
-    /// period restarts with each process.
+    /// period of a `send` restarts with each process; that of an `enqueue` does not.
     #[must_use]
     pub fn let_sends_wait(mut self, wait: Duration) -> Self {
         self.sends_wait = Some(wait);
