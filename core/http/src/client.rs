@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::header::RETRY_AFTER;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Request, Response, StatusCode};
 use url::Origin;
 
 use crate::allowlist::check_public;
@@ -92,7 +92,14 @@ impl Client {
         let received = self.pool.execute(request).await;
         let mut received = received.map_err(|error| self.with_origin(&origin, Error::from_reqwest(error)))?;
         let mut body = Vec::new();
-        while let Some(chunk) = received.chunk().await.map_err(Error::from_reqwest)? {
+        loop {
+            let chunk = match received.chunk().await {
+                Ok(Some(chunk)) => chunk,
+                Ok(None) => break,
+                // A server that closes without reading the request resets the connection, which can cut off its response.
+                Err(_) if received.status() == StatusCode::PAYLOAD_TOO_LARGE => break,
+                Err(error) => return Err(Error::from_reqwest(error)),
+            };
             if body.len() + chunk.len() > bytes_max {
                 return Err(Error::TooLarge(bytes_max));
             }

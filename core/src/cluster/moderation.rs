@@ -3,6 +3,7 @@
 //! `core/src/dispatch/moderation.rs` applies them to requests.
 
 mod breakers;
+mod emoji;
 mod hooks;
 mod matcher;
 mod policies;
@@ -12,7 +13,8 @@ mod window;
 
 use std::sync::Arc;
 
-pub(crate) use hooks::Hooks;
+pub(crate) use emoji::is_single_emoji;
+pub(crate) use hooks::{Hooks, LoadedHook};
 pub(crate) use matcher::{FilterResult, is_matchable};
 pub(crate) use policies::{Policies, Rules};
 

@@ -74,6 +74,17 @@ impl Outcome {
             Refusal::Code { .. } | Refusal::NoAccess | Refusal::RateLimited(_) => Self::Failed,
         }
     }
+
+    /// The same for a request without an idempotency key, whose retry is charged again: only the attempt that ends a review pays.
+    pub fn from_keyless_refusal(refusal: &Refusal) -> Self {
+        match refusal {
+            Refusal::Code {
+                code: Code::UnderReview,
+                ..
+            } => Self::Void,
+            other => Self::from_refusal(other),
+        }
+    }
 }
 
 /// The charges of an admitted request. Dropping it keeps them all.

@@ -21,3 +21,11 @@ pub(super) fn check(actor: &Requester, reaction: &ReactionName) -> Result<(), Re
         Err(error) => Err(GrantError::Malformed(error.to_string()).refusal()),
     }
 }
+
+/// Whether the group has an allowed set, and it contains the reaction.
+pub(super) fn is_listed(actor: &Requester, reaction: &ReactionName) -> bool {
+    let Requester::Member(grant) = actor else {
+        return false;
+    };
+    matches!(grant.allowed_reactions(), Ok(Some(allowed)) if allowed.contains(reaction))
+}

@@ -26,7 +26,7 @@ pub(super) async fn execute(
             channel,
             by: actor,
             private,
-        } => management::create_channel(ctx, app, group, channel, actor, private).await,
+        } => management::create_channel(ctx, peer, app, group, channel, actor, private).await,
         GroupRequest::Join { user, number } => management::join(ctx, app, group, user, number).await,
         GroupRequest::Leave { number } => management::leave(ctx, app, group, number).await,
         GroupRequest::Grant { user, number } => management::grant(ctx, &app, &group, &user, number).await,

@@ -151,7 +151,7 @@ pub(super) fn settle(ticket: Option<Ticket<'_>>, result: &Result<StateReply, Ref
             Outcome::Failed
         }
         Ok(_) => Outcome::Done,
-        Err(refusal) => Outcome::from_refusal(refusal),
+        Err(refusal) => Outcome::from_keyless_refusal(refusal),
     };
     if let Some(ticket) = ticket {
         ticket.settle(outcome);

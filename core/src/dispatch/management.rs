@@ -62,7 +62,7 @@ pub(super) async fn create_group(
         user: user.clone(),
         number,
     };
-    let applied = names::propose(ctx, &replica, Command::Management(command), is_blocked).await;
+    let applied = names::propose(ctx, peer, &replica, Command::Management(command), is_blocked).await;
     joins::settle(ticket, &applied);
     extract::<reply::Group>(applied?)?;
     list_notifier::notify(ctx, &app, &[(user, number)]);
@@ -243,6 +243,7 @@ pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: Use
 /// Creates a channel, or finds the existing one. Succeeds only once its log is open, so that the caller can send at once.
 pub(super) async fn create_channel(
     ctx: &Context,
+    peer: PeerId,
     app: AppId,
     group: GroupId,
     channel: ChannelId,
@@ -268,9 +269,16 @@ pub(super) async fn create_channel(
         private,
         configured: ctx.group_limits(),
     };
-    let permit = super::incarnation::permit_creation(ctx, &replica).await?;
-    let applied = names::propose(ctx, &replica, Command::Management(command), is_blocked).await;
-    drop(permit);
+    let command = Command::Management(command);
+    let applied = async {
+        if let Some(reply) = names::screen(ctx, peer, &replica, &command, is_blocked).await? {
+            return Ok(reply);
+        }
+        // The permit can be a lock of the whole node, so it is taken after the review.
+        let _permit = super::incarnation::permit_creation(ctx, &replica).await?;
+        replica.propose(command).await
+    };
+    let applied = applied.await;
     joins::settle(ticket, &applied);
     let reply::Channel(info, _) = extract(applied?)?;
     await_open(&replica, info).await

@@ -1,16 +1,19 @@
 //! Word lists and pre-send hooks: the requests that read and change an app's configuration, and its application to members' requests.
 
 pub(super) mod names;
+pub(super) mod reactions;
 pub(super) mod writes;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::moderation::{
-    HookStatus, ModerationChange, ModerationReply, ModerationRequest, WordAction,
+    HookStatus, ModerationChange, ModerationReply, ModerationRequest, Review, Verdict, WordAction,
 };
 use throng_protocol::cluster::spec::Feature;
-use throng_protocol::cluster::{Refusal, Reply, ReplyResult, Request};
+use throng_protocol::cluster::{GroupLimits, Refusal, Reply, ReplyResult, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::AppId;
 use throng_protocol::placement::META_SHARD;
@@ -19,7 +22,7 @@ use throng_state::query::moderation as stored;
 use tokio::time::Instant;
 
 use super::{Context, upgrade};
-use crate::cluster::moderation::{FilterResult, Rules, is_matchable};
+use crate::cluster::moderation::{FilterResult, LoadedHook, Rules, is_matchable};
 use crate::refusal::refused;
 
 /// How long a request waits for a verdict. An edge gives an attempt as little as 900 ms, including its commit.
@@ -86,8 +89,9 @@ async fn commit(ctx: &Context, app: AppId, change: ModerationChange) -> Result<(
             format!("`words[{at}]`: the word is blank or invisible, or has U+FFFD from a wrong encoding");
         return Err(refused(Code::InvalidField, text));
     }
+    let feature = change.feature();
     let command = Command::Meta(MetaCommand::ChangeModeration { app, change });
-    upgrade::commit(ctx, &meta, Feature::MODERATION, command).await?;
+    upgrade::commit(ctx, &meta, feature, command).await?;
     let version = meta.read(stored::version)?;
     let local = ctx
         .cluster
@@ -143,6 +147,25 @@ async fn query_peers(ctx: &Context, request: ModerationRequest) -> Vec<Moderatio
 /// The end of the wait of a request that arrives now.
 pub(super) fn deadline() -> Instant {
     Instant::now() + VERDICT_TIMEOUT
+}
+
+/// The id of a review: a hash of the concatenated parts.
+fn review_id(parts: &[&[u8]]) -> u128 {
+    let digest = Sha256::digest(parts.concat());
+    u128::from_be_bytes(std::array::from_fn(|at| digest[at]))
+}
+
+/// Refuses a text that cannot be rewritten, unless the hook allows it.
+async fn require_allowed(ctx: &Context, hook: &Arc<LoadedHook>, review: Review) -> Result<(), Refusal> {
+    let (hooks, counters) = (&ctx.cluster.moderation.hooks, ctx.cluster.counters());
+    match hooks
+        .review(hook, review, GroupLimits::default(), counters, deadline())
+        .await?
+    {
+        Verdict::Allow => Ok(()),
+        Verdict::Reject(reason) => Err(refused(Code::Rejected, reason)),
+        Verdict::Rewrite { .. } => Err(refused(Code::Rejected, "the text was rejected")),
+    }
 }
 
 /// Masks a text in place. Returns the action of the lists that it matches.

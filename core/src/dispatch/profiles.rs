@@ -49,7 +49,7 @@ pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest
         mut write => {
             let is_blocked = names::filter_profile(ctx, &mut write);
             let command = command(ctx, peer, write).await?;
-            extract(names::propose(ctx, &replica, command, is_blocked).await?)?
+            extract(names::propose(ctx, peer, &replica, command, is_blocked).await?)?
         }
     };
     Ok(Reply::Profile(reply))

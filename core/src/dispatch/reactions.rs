@@ -21,7 +21,7 @@ use throng_state::query::{self, ReactorsQuery};
 
 use super::authorization::writer;
 use super::message::{self, ShardChannel};
-use super::moderation::{blocked_word, names};
+use super::moderation::{self, blocked_word, names};
 use super::{Context, allowed_reactions, blocks, list_notifier, upgrade};
 use crate::cluster::rate_limits::{AdmissionRequest, Outcome};
 use crate::refusal::{denied, refused};
@@ -125,6 +125,7 @@ async fn change(
             check_name(ctx, peer, actor, command)?;
             let sender = predicted.sender.as_ref().map(|(_, number)| *number);
             check_blocks(ctx, replica, command, sender).await?;
+            Box::pin(moderation::reactions::review(ctx, peer, replica, actor, command)).await?;
         }
         commit(ctx, replica, command).await
     };
@@ -132,7 +133,7 @@ async fn change(
     ticket.settle(
         result
             .as_ref()
-            .map_or_else(Outcome::from_refusal, |_| Outcome::Done),
+            .map_or_else(Outcome::from_keyless_refusal, |_| Outcome::Done),
     );
     result
 }

@@ -140,7 +140,7 @@ records! {
     AppRateLimitsRecord: V3 1;
     RuleRecord: V3 1;
     ModerationVersionRecord: V4 1;
-    AppModerationRecord: V4 1;
+    AppModerationRecord: V4 1, V5 2;
     WordListRecord: V4 1;
     GroupModerationRecord: V4 1;
     PushProgressRecord: V3 1;

@@ -98,8 +98,9 @@ pub use membership::{ListDetails, departed, list_details, member_since, membersh
 pub use mentions::{MentionPageQuery, inbox_mentions, mentions};
 pub use message::{
     ChannelHead, ExtensionsPage, SentEntry, changes, channel, channel_head, check_channel_read,
-    check_group_read, extensions, find_by_idempotency_key, is_hidden_from, messages, needs_clock_update,
-    page, page_range, read_range, retention_due, signal, signal_by_grant, targeted_readers, versions,
+    check_group_read, extensions, find_by_idempotency_key, is_hidden_from, message_options, messages,
+    needs_clock_update, page, page_range, read_range, retention_due, signal, signal_by_grant,
+    targeted_readers, versions,
 };
 pub use missed::{MissedBudget, missed};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub use self::review::{
     Content, FailureKind, HookClient, HookFailure, REASON_BYTES_MAX, Review, ReviewKind, Verdict,
 };
+use super::encoding::Since;
+use super::spec::Feature;
 use super::{Reply, Request};
 use crate::model::ids::{AppId, GroupId};
 
@@ -62,8 +64,11 @@ pub struct Hook {
     /// The signing secret, as `whsec_BASE64`.
     pub secret: String,
     pub timeout_ms: u32,
-    /// Whether a failed call allows the message instead of rejecting it.
+    /// Whether a failed call allows the message instead of deferring it.
     pub fails_open: bool,
+    /// Whether it also reviews display names, the names of new groups and channels, titles and topics.
+    #[serde(with = "Since::<5>")]
+    pub reviews_names: bool,
 }
 
 impl fmt::Debug for Hook {
@@ -119,6 +124,16 @@ pub enum ModerationChange {
         group: Option<GroupId>,
         policy: Option<ModerationPolicy>,
     },
+}
+
+impl ModerationChange {
+    /// The feature that the cluster version must have.
+    pub fn feature(&self) -> Feature {
+        match self {
+            Self::PutHook { hook, .. } if hook.reviews_names => Feature::NAME_REVIEWS,
+            _ => Feature::MODERATION,
+        }
+    }
 }
 
 /// A request about an app's moderation. Not from edges.

@@ -157,6 +157,8 @@ gates! {
     shares_sweep_budget: V4;
     /// Whether management shards store the app of a blocking user, so that a shard recovery can restore the blocked users.
     stores_blocker_apps: V5;
+    /// Whether a pre-send hook can opt in to the review of names, titles and topics.
+    reviews_names: V5;
 }
 
 impl fmt::Display for ClusterVersion {

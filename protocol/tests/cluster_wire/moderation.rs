@@ -16,6 +16,7 @@ fn hook() -> Hook {
         secret: "whsec_a".to_owned(),
         timeout_ms: 300,
         fails_open: true,
+        reviews_names: true,
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
-use throng_client::Code;
+use throng_client::{ChannelId, Code};
 use throng_cluster::process::Running;
 
 use crate::START;
@@ -22,7 +22,7 @@ async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
     let mut receiver =
         Running::start(Command::new(python).arg(RECEIVER).arg(&saved).arg("0")).expect("started");
     let url = receiver.wait_for_line("http://", START).expect("its address");
-    let hook = json!({"url": url.trim(), "timeout_ms": 5_000, "on_failure": "reject"});
+    let hook = json!({"url": url.trim(), "timeout_ms": 5_000, "on_failure": "reject", "review_names": true});
     fs::write(
         &saved,
         cluster.api("PUT", "moderation/hooks/review", hook).to_string(),
@@ -43,16 +43,23 @@ async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
 
     cluster.create_hall("town", "ann");
     let (ann, hall) = (cluster.connect("ann", 0).await, Room::hall("town"));
-    hall.send(&ann, "你是傻瓜").await;
+    let first = hall.send(&ann, "你是傻瓜").await;
     hall.send(&ann, "darn 4242 4242 4242 4242").await;
-    let link = ann
-        .send(&hall.group, &hall.channel, "see https://spam.example")
-        .await;
-    let error = link.expect_err("rejected");
-    assert_eq!(
-        (error.code, error.rejection_reason()),
-        (Some(Code::Rejected), Some("New members may not post links."))
-    );
+    let link = "https://spam.example";
+    let channel = ChannelId::new(link).expect("a name");
+    for error in [
+        ann.send(&hall.group, &hall.channel, link).await.err(),
+        ann.add_reaction(&hall.group, &hall.channel, first, link)
+            .await
+            .err(),
+        ann.create_channel(&hall.group, &channel).await.err(),
+    ] {
+        let error = error.expect("rejected");
+        assert_eq!(
+            (error.code, error.rejection_reason()),
+            (Some(Code::Rejected), Some("New members may not post links."))
+        );
+    }
     cluster.ctl("words remove mild").prints(0, "is removed");
     cluster
         .ctl("words show")

@@ -188,7 +188,7 @@ fn verdicts(t: &Server) -> Check {
 
     let garbage = json!({ "action": "shrug" });
     select_hook(t, &garbage, "reject", 0)?;
-    alice.rejected("FI-5.14-M5", room.message("fails closed"), "rejected")?;
+    alice.rejected("FI-5.14-M5", room.message("fails closed"), "overloaded")?;
     select_hook(t, &garbage, "allow", 0)?;
     alice.accepted("FI-5.14-M5", room.message("fails open"))?;
 

@@ -26,7 +26,7 @@ use crate::webhooks::{parse_url, secret_or_random};
 enum OnFailure {
     /// Fail open.
     Allow,
-    /// Fail closed.
+    /// Fail closed: the sender gets a retryable error.
     Reject,
 }
 
@@ -42,6 +42,9 @@ pub(super) struct NewPreSendHook {
     #[cfg_attr(test, schema(minimum = 1, maximum = 5000))]
     timeout_ms: Option<u32>,
     on_failure: OnFailure,
+    /// Whether it also reviews clients' display names, names of new groups and channels, titles and topics; default false. Needs cluster
+    /// version 5.
+    review_names: Option<bool>,
     /// The signing secret: `whsec_` and the base64 of 24 to 64 bytes. Default: the current one, or a random one for a new hook.
     secret: Option<String>,
 }
@@ -58,6 +61,8 @@ pub(super) struct PreSendHook {
     timeout_ms: u32,
     /// `allow` or `reject`.
     on_failure: &'static str,
+    /// Whether it also reviews names, titles and topics.
+    review_names: bool,
     /// The signing secret; only in the response to `PUT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     secret: Option<String>,
@@ -77,7 +82,7 @@ pub(super) struct PreSendHook {
 struct FailedReview {
     /// When the call began, in Unix milliseconds.
     at_ms: u64,
-    /// The group of the message.
+    /// The group of the message; `(profiles)` for a display name.
     group: String,
     /// The cause.
     text: String,
@@ -114,7 +119,7 @@ pub(super) async fn list_hooks(
     request_body = NewPreSendHook,
     responses(
         (status = OK, description = "The hook, with its secret", body = PreSendHook),
-        (status = FORBIDDEN, description = "The cluster version is below 4, or the app has 64 hooks"),
+        (status = FORBIDDEN, description = "The cluster version is below 4 (5 for `review_names`), or the app has 64 hooks"),
     ),
 ))]
 pub(super) async fn put_hook(
@@ -133,6 +138,7 @@ pub(super) async fn put_hook(
         secret: secret_or_random(new.secret.as_deref())?,
         timeout_ms,
         fails_open: new.on_failure == OnFailure::Allow,
+        reviews_names: new.review_names.unwrap_or(false),
     };
     let keeps_secret = new.secret.is_none();
     change(
@@ -201,6 +207,7 @@ async fn all(api: &Api, app: AppId, with_secrets: bool) -> Result<Vec<PreSendHoo
             url: hook.url,
             timeout_ms: hook.timeout_ms,
             on_failure: if hook.fails_open { "allow" } else { "reject" },
+            review_names: hook.reviews_names,
             secret: with_secrets.then_some(hook.secret),
             calls: status.calls,
             failures: status.failures,

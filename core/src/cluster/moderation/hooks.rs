@@ -22,13 +22,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::breakers::Breakers;
 use super::slots::Slots;
-use super::verdicts::Verdicts;
+use super::verdicts::{CallResult, Verdicts};
 use super::window::{Ticket, Window};
-use crate::counters::Counters;
+use crate::counters::{Counters, ModerationCounters};
 use crate::refusal::{overloaded, refused};
 
 /// How long a call waits for room in its hook's window. It absorbs a burst, and ends before the attempt's wait for the verdict.
 const PERMIT_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The least delay of a retry after a failure of a hook that fails closed. Clients add their backoff.
+const OUTAGE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A hook with its health on this node, which a change of the hook resets.
 #[derive(Debug)]
@@ -51,17 +54,33 @@ impl LoadedHook {
         let health = self.health.lock();
         let (breakers, status) = &*health;
         HookStatus {
-            open_breakers: breakers.open_count() as u64,
+            open_breakers: breakers.open_count(Instant::now()) as u64,
             ..status.clone()
         }
     }
 
-    /// The verdict of `on_failure`.
-    fn fallback(&self) -> Verdict {
-        match self.config.fails_open {
-            true => Verdict::Allow,
-            false => Verdict::Reject("the review failed; send the message again later".to_owned()),
+    /// Applies `on_failure`. The refusal is `overloaded`, because edges and forwarding nodes would retry `unavailable` at once, and
+    /// clients would take its outcome for unknown.
+    fn fallback(&self, cause: &str) -> Result<Verdict, Refusal> {
+        if self.config.fails_open {
+            return Ok(Verdict::Allow);
         }
+        let text = format!("the review failed, because the app's pre-send hook {cause}");
+        Err(overloaded(text, OUTAGE_RETRY_DELAY))
+    }
+
+    /// The response to the attempt that collects a call's result. Members do not get the failure's text, which describes the app's network.
+    fn resolve(&self, result: CallResult) -> Result<Verdict, Refusal> {
+        result.or_else(|kind| {
+            self.fallback(match kind {
+                FailureKind::Timeout => "did not respond in time",
+                FailureKind::Unreachable => "is unreachable",
+                FailureKind::BadStatus | FailureKind::Busy | FailureKind::Throttled => {
+                    "responded with an error"
+                }
+                FailureKind::BadResponse | FailureKind::BadVerdict => "gave an invalid response",
+            })
+        })
     }
 
     fn overloaded(&self, app: &AppId, counters: &Counters) -> Refusal {
@@ -73,7 +92,10 @@ impl LoadedHook {
 
     /// Waits for room in the window; `None` if there is none in time.
     async fn acquire(&self, review: &Review) -> Option<Ticket> {
-        let (ticket, permit) = self.window.lock().enqueue(&review.group, Instant::now());
+        let (ticket, permit) = self
+            .window
+            .lock()
+            .enqueue(&review.scope(), &review.sender, Instant::now());
         let _ = timeout(PERMIT_TIMEOUT, permit.cancelled()).await;
         (!self.window.lock().withdraw(ticket)).then_some(ticket)
     }
@@ -97,41 +119,61 @@ impl LoadedHook {
         Err(FailureKind::Timeout.with_text(format!("no response within {} ms", self.config.timeout_ms)))
     }
 
-    /// Records the result of a call, and returns its verdict; `None` if the hook is overloaded.
+    /// Makes a call and records its result; `None` if the hook is overloaded.
+    async fn run(
+        &self,
+        client: &dyn HookClient,
+        review: &Review,
+        limits: GroupLimits,
+        counters: &ModerationCounters,
+    ) -> Option<CallResult> {
+        let ticket = self.acquire(review).await?;
+        let result = self.call(client, review, ticket).await;
+        let result = result.and_then(|verdict| validate(verdict, review, limits));
+        counters.count_hook(result_label(&result));
+        let result = self.record_result(review, ticket, result)?;
+        counters.record_call(&review.app, result.is_ok());
+        Some(result)
+    }
+
+    /// Updates the hook's health with the result of a call; `None` if the hook is overloaded.
     fn record_result(
         &self,
         review: &Review,
         ticket: Ticket,
         result: Result<Verdict, HookFailure>,
-    ) -> Option<Verdict> {
-        let now = Instant::now();
+    ) -> Option<CallResult> {
+        let (now, group) = (Instant::now(), review.scope());
         let mut health = self.health.lock();
         let (breakers, status) = &mut *health;
-        let Review {
-            app, group, at_ms, ..
-        } = review;
         status.calls += 1;
+        if let Err(failure) = &result {
+            status.failures += 1;
+            status.last_error = Some(HookError {
+                at_ms: review.at_ms,
+                group: group.clone(),
+                text: failure.text.clone(),
+            });
+        }
+        let result = result.or_else(|failure| match failure.kind {
+            FailureKind::BadVerdict => Ok(Verdict::Reject("the message was rejected".to_owned())),
+            _ => Err(failure),
+        });
         let HookFailure { kind, text } = match result {
             Ok(verdict) => {
-                breakers.succeed(group);
+                breakers.succeed(&group);
                 self.window.lock().succeed(ticket, now);
-                return Some(verdict);
+                return Some(Ok(verdict));
             }
             Err(failure) => failure,
         };
         let is_overload = self.window.lock().fail(ticket, review.id, kind, now);
         // An overloaded receiver can refuse any number of calls between two verdicts. Timeouts always count: it may hang for this group.
-        if (!is_overload || kind == FailureKind::Timeout) && breakers.fail(group, now) {
-            let hook = self.config.name.as_str();
+        if (!is_overload || kind == FailureKind::Timeout) && breakers.fail(&group, &review.sender, now) {
+            let (app, hook) = (&review.app, self.config.name.as_str());
             tracing::warn!(%app, %group, hook, cause = text.as_str(), "the circuit breaker of a pre-send hook has opened");
         }
-        status.failures += 1;
-        status.last_error = Some(HookError {
-            at_ms: *at_ms,
-            group: group.clone(),
-            text,
-        });
-        (!is_overload).then(|| self.fallback())
+        (!is_overload).then_some(Err(kind))
     }
 }
 
@@ -152,7 +194,7 @@ pub(crate) struct Hooks {
 }
 
 impl Hooks {
-    /// The verdict on a write, or `under_review` if there is none by the deadline. The attempts of one write must not overlap.
+    /// The verdict on a write, or `under_review` if there is none by the deadline. Of overlapping attempts, one may get `overloaded`.
     pub async fn review(
         self: &Arc<Self>,
         hook: &Arc<LoadedHook>,
@@ -163,12 +205,14 @@ impl Hooks {
     ) -> Result<Verdict, Refusal> {
         let id = review.id;
         let app = review.app.clone();
+        // A reaction or name has no idempotency key, so a later request with the same id is a new one.
+        let keeps_verdict = !matches!(review.kind, ReviewKind::Reaction(_) | ReviewKind::Name);
         let now = Instant::now();
         let ended = {
             let mut calls = self.calls.lock();
-            if let Some((verdict, elapsed)) = calls.verdicts.read(id, now) {
+            if let Some((result, elapsed)) = calls.verdicts.read(id, keeps_verdict, now) {
                 work::stages::mark_reviewed(Duration::ZERO, elapsed);
-                return Ok(verdict);
+                return hook.resolve(result);
             }
             if let Some(ended) = calls.pending.get(&id) {
                 ended.clone()
@@ -177,11 +221,12 @@ impl Hooks {
                 let client = self.client.get().cloned();
                 let client =
                     client.ok_or_else(|| refused(Code::Unavailable, "the node cannot call hooks yet"))?;
-                if !hook.health.lock().0.admit(&review.group, now) {
+                let group = review.scope();
+                if !hook.health.lock().0.admit(&group, &review.sender, now) {
                     counters.moderation.count_hook("breaker_open");
-                    return Ok(hook.fallback());
+                    return hook.fallback("keeps failing");
                 }
-                if !calls.slots.acquire(&review.app, &review.group, size(&review)) {
+                if !calls.slots.acquire(&review.app, &group, size(&review)) {
                     return Err(hook.overloaded(&app, counters));
                 }
                 let hooks = Arc::clone(self);
@@ -189,39 +234,31 @@ impl Hooks {
                 let counters = counters.moderation.clone();
                 // The task holds no part of the node, so a shutdown need not wait for it.
                 tokio::spawn(async move {
-                    let Some(ticket) = hook.acquire(&review).await else {
-                        return hooks.finish(&review, None, now);
-                    };
-                    let result = hook.call(&*client, &review, ticket).await;
-                    let result = result.and_then(|verdict| validate(verdict, &review, limits));
-                    counters.count_hook(result_label(&result));
-                    let is_ok = result.is_ok();
-                    let verdict = hook.record_result(&review, ticket, result);
-                    // Without a verdict the hook is overloaded, which is reported as such.
-                    if verdict.is_some() {
-                        counters.record_call(&review.app, is_ok);
-                    }
-                    hooks.finish(&review, verdict, now);
+                    let result = hook.run(&*client, &review, limits, &counters).await;
+                    hooks.finish(&review, result, now);
                 });
                 calls.pending.entry(id).or_default().clone()
             }
         };
         let waited = work::external(timeout_at(deadline, ended.cancelled())).await;
-        let verdict = self.calls.lock().verdicts.read(id, Instant::now());
-        let verdict = verdict.inspect(|(_, elapsed)| work::stages::mark_reviewed(now.elapsed(), *elapsed));
-        verdict.map(|(verdict, _)| verdict).ok_or_else(|| match waited {
-            Ok(()) => hook.overloaded(&app, counters),
-            Err(_) => refused(Code::UnderReview, "the message is under review"),
-        })
+        let found = self.calls.lock().verdicts.read(id, keeps_verdict, Instant::now());
+        match (found, waited) {
+            (Some((result, elapsed)), _) => {
+                work::stages::mark_reviewed(now.elapsed(), elapsed);
+                hook.resolve(result)
+            }
+            (None, Ok(())) => Err(hook.overloaded(&app, counters)),
+            (None, Err(_)) => Err(refused(Code::UnderReview, "the message is under review")),
+        }
     }
 
-    fn finish(&self, review: &Review, verdict: Option<Verdict>, started: Instant) {
+    fn finish(&self, review: &Review, result: Option<CallResult>, started: Instant) {
         let mut calls = self.calls.lock();
-        calls.slots.release(&review.app, &review.group, size(review));
-        if let Some(verdict) = verdict {
+        calls.slots.release(&review.app, &review.scope(), size(review));
+        if let Some(result) = result {
             calls
                 .verdicts
-                .insert(review.id, verdict, started.elapsed(), Instant::now());
+                .insert(review.id, result, started.elapsed(), Instant::now());
         }
         if let Some(ended) = calls.pending.remove(&review.id) {
             ended.cancel();
@@ -234,19 +271,24 @@ fn size(review: &Review) -> usize {
     review.content.body.len() + extensions.map(|(_, value)| value.len()).sum::<usize>()
 }
 
-/// Checks a rewrite against the limits.
+/// Checks a rewrite against the limits. Only the body of a message can be rewritten.
 fn validate(verdict: Verdict, review: &Review, limits: GroupLimits) -> Result<Verdict, HookFailure> {
     if let Verdict::Rewrite { body, push_text } = &verdict {
-        // Not a failure, which might allow the text that the hook objects to.
-        if matches!(review.kind, ReviewKind::Extension(_)) {
-            return Ok(Verdict::Reject("the extension was rejected".to_owned()));
+        let subject = match review.kind {
+            ReviewKind::Send | ReviewKind::Edit(_) => None,
+            ReviewKind::Extension(_) => Some("extension"),
+            ReviewKind::Reaction(_) => Some("reaction"),
+            ReviewKind::Name => Some("text"),
+        };
+        if let Some(subject) = subject {
+            return Ok(Verdict::Reject(format!("the {subject} was rejected")));
         }
         if let Err(excess) = limits.check_message(body.len(), None, &[]) {
-            return Err(FailureKind::BadResponse.with_text(format!("the rewrite is too large: {excess}")));
+            return Err(FailureKind::BadVerdict.with_text(format!("the rewrite is too large: {excess}")));
         }
         if push_text.len() > PUSH_TEXT_BYTES_MAX {
             let text = format!("the rewrite is too large: `push_text` exceeds {PUSH_TEXT_BYTES_MAX} bytes");
-            return Err(FailureKind::BadResponse.with_text(text));
+            return Err(FailureKind::BadVerdict.with_text(text));
         }
     }
     Ok(verdict)
@@ -260,6 +302,6 @@ fn result_label(result: &Result<Verdict, HookFailure>) -> &'static str {
         Err(FailureKind::Timeout) => "timeout",
         Err(FailureKind::Unreachable) => "unreachable",
         Err(FailureKind::BadStatus | FailureKind::Busy | FailureKind::Throttled) => "bad_status",
-        Err(FailureKind::BadResponse) => "bad_response",
+        Err(FailureKind::BadResponse | FailureKind::BadVerdict) => "bad_response",
     }
 }

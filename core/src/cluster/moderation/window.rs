@@ -2,12 +2,14 @@
 //!
 //! A failure lets a message past a hook that fails open, so this node's own load must not cause one. The window keeps the latency below
 //! the timeout, and a call that is queued at the receiver does not time out while the calls before it get verdicts.
+//!
+//! A member may be able to provoke failures, so those of one sender neither make the hook count as down nor keep its window full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use throng_protocol::cluster::moderation::FailureKind;
-use throng_protocol::ids::GroupId;
+use throng_protocol::ids::{GroupId, UserId};
 use throng_transport::RetryPacer;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +26,8 @@ const LOSS_PENALTY: usize = 8;
 /// The most growth that is withheld, so that the window soon recovers from many losses.
 const WITHHELD_MAX: usize = 256;
 
-/// A hook is down when all its calls have failed for this long. It outlasts a receiver's limit of requests per second.
+/// A hook is down when all its calls have failed for this long, even without any one sender's. It outlasts a receiver's limit of
+/// requests per second.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
 
 /// How long after its last verdict a hook that answers 429 still counts as alive. It outlasts a quota per minute.
@@ -33,7 +36,7 @@ const QUOTA_PERIOD: Duration = Duration::from_secs(75);
 /// How long the signs of a peak are remembered: the longest delay of a retry.
 const PEAK_TTL: Duration = Duration::from_secs(10);
 
-/// The maximum number of remembered lost calls. Beyond it all are forgotten, which only causes more calls.
+/// The maximum number of remembered lost calls, and of their senders. Beyond it all are forgotten, which only causes more calls.
 const LOST_MAX: usize = 4_096;
 
 /// The identity of a waiting or running call, in the order of arrival.
@@ -43,12 +46,22 @@ pub(super) struct Ticket(u64);
 #[derive(Debug)]
 struct Call {
     group: GroupId,
+    sender: UserId,
     started: Instant,
     deadline: Instant,
     /// The load that admitted it.
     load: usize,
     /// Whether a later call has its verdict, so that this one is not waiting in the receiver's queue.
     is_overtaken: bool,
+}
+
+/// The failures since the last verdict.
+#[derive(Debug)]
+struct FailureRun {
+    last_sender: UserId,
+    last: Instant,
+    /// The first failure of the second sender, and the last failure of a sender other than `last_sender`.
+    confirmed: Option<(Instant, Instant)>,
 }
 
 /// The node's slots bound its waiting and running calls.
@@ -59,7 +72,7 @@ pub(super) struct Window {
     /// The increases of the limit that are yet to be skipped.
     withheld: usize,
     tickets: u64,
-    waiting: BTreeMap<Ticket, (GroupId, CancellationToken)>,
+    waiting: BTreeMap<Ticket, (GroupId, UserId, CancellationToken)>,
     /// In the order of their start.
     running: Vec<(Ticket, Call)>,
     /// The running calls of each group. No count is 0.
@@ -72,10 +85,11 @@ pub(super) struct Window {
     last_verdict: Option<Instant>,
     last_overlap: Option<Instant>,
     last_full: Option<Instant>,
-    /// The first and the last of the failures since the last verdict.
-    failing: Option<(Instant, Instant)>,
+    failing: Option<FailureRun>,
     /// The reviews that have had their second chance.
     lost: BTreeSet<u128>,
+    /// The last timeout of each sender. After a recent one, a sender has one call at a time.
+    timeouts: BTreeMap<UserId, Instant>,
 }
 
 impl Window {
@@ -96,15 +110,17 @@ impl Window {
             last_full: None,
             failing: None,
             lost: BTreeSet::new(),
+            timeouts: BTreeMap::new(),
         }
     }
 
     /// Queues a call. The token is cancelled when it may start.
-    pub fn enqueue(&mut self, group: &GroupId, now: Instant) -> (Ticket, CancellationToken) {
+    pub fn enqueue(&mut self, group: &GroupId, sender: &UserId, now: Instant) -> (Ticket, CancellationToken) {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
         let permit = CancellationToken::new();
-        self.waiting.insert(ticket, (group.clone(), permit.clone()));
+        self.waiting
+            .insert(ticket, (group.clone(), sender.clone(), permit.clone()));
         self.start_calls(now);
         (ticket, permit)
     }
@@ -164,10 +180,16 @@ impl Window {
         let is_over_quota = kind == FailureKind::Throttled
             && is_in_period(self.last_verdict)
             && is_in_period(self.last_overlap);
-        self.failing = (!is_over_quota).then_some((self.failures(now).map_or(now, |(first, _)| first), now));
+        self.failing = (!is_over_quota).then(|| self.extend_failures(&call.sender, now));
+        if kind == FailureKind::Timeout {
+            if self.timeouts.len() >= LOST_MAX {
+                self.timeouts.clear();
+            }
+            self.timeouts.insert(call.sender, now);
+        }
         let is_recent = |event: Option<Instant>| event.is_some_and(|at| now - at < PEAK_TTL);
         let is_overload = match kind {
-            FailureKind::BadStatus | FailureKind::BadResponse => false,
+            FailureKind::BadStatus | FailureKind::BadResponse | FailureKind::BadVerdict => false,
             FailureKind::Busy | FailureKind::Throttled => {
                 self.limit = (self.limit - 1).max(LIMIT_MIN);
                 is_over_quota || (is_recent(self.last_overlap) && !self.is_down(now))
@@ -195,11 +217,15 @@ impl Window {
 
     /// Starts waiting calls, those of the least busy group first. A hook that is down has no limit, which would delay `on_failure`.
     fn start_calls(&mut self, now: Instant) {
+        let is_down = self.is_down(now);
         loop {
             let group_calls = |group: &GroupId| self.groups.get(group).copied().unwrap_or(0);
-            let waiting = self.waiting.iter();
+            let waiting = self
+                .waiting
+                .iter()
+                .filter(|(_, (_, sender, _))| is_down || !self.is_held_back(sender, now));
             let Some((group_calls, ticket)) = waiting
-                .map(|(ticket, (group, _))| (group_calls(group), *ticket))
+                .map(|(ticket, (group, ..))| (group_calls(group), *ticket))
                 .min()
             else {
                 return;
@@ -207,17 +233,18 @@ impl Window {
             // A group's own calls count twice, so that it leaves half of the window to the others.
             let queued = self.running.iter().filter(|(_, call)| !call.is_overtaken);
             let load = group_calls + queued.count().max(group_calls);
-            if load >= self.limit && !self.is_down(now) {
+            if load >= self.limit && !is_down {
                 self.last_full = Some(now);
                 return;
             }
             if !self.running.is_empty() {
                 self.last_overlap = Some(now);
             }
-            let (group, permit) = self.waiting.remove(&ticket).expect("the ticket is waiting");
+            let (group, sender, permit) = self.waiting.remove(&ticket).expect("the ticket is waiting");
             self.groups.insert(group.clone(), group_calls + 1);
             let call = Call {
                 group,
+                sender,
                 started: now,
                 deadline: now + self.timeout,
                 load,
@@ -226,6 +253,11 @@ impl Window {
             self.running.push((ticket, call));
             permit.cancel();
         }
+    }
+
+    fn is_held_back(&self, sender: &UserId, now: Instant) -> bool {
+        let has_timed_out = self.timeouts.get(sender).is_some_and(|at| now - *at < PEAK_TTL);
+        has_timed_out && self.running.iter().any(|(_, call)| call.sender == *sender)
     }
 
     fn remove(&mut self, ticket: Ticket) -> Option<(usize, Call)> {
@@ -237,15 +269,32 @@ impl Window {
         Some((position, call))
     }
 
-    /// The current run of failures. A pause ends it, because the hook may have recovered.
-    fn failures(&self, now: Instant) -> Option<(Instant, Instant)> {
-        self.failing
-            .filter(|(_, last)| now - *last < self.timeout + DOWN_AFTER)
+    /// The current run of failures. A pause ends it, because the hook may have recovered. One sender's failures do not bridge a pause.
+    fn failures(&self, now: Instant) -> Option<&FailureRun> {
+        self.failing.as_ref().filter(|run| {
+            let last = run.confirmed.map_or(run.last, |(_, last)| last);
+            now - last < 2 * self.timeout + DOWN_AFTER
+        })
+    }
+
+    /// The current run with a further failure.
+    fn extend_failures(&self, sender: &UserId, now: Instant) -> FailureRun {
+        let confirmed = self
+            .failures(now)
+            .and_then(|run| match run.last_sender == *sender {
+                true => run.confirmed,
+                false => Some((run.confirmed.map_or(now, |(first, _)| first), run.last)),
+            });
+        FailureRun {
+            last_sender: sender.clone(),
+            last: now,
+            confirmed,
+        }
     }
 
     fn is_down(&self, now: Instant) -> bool {
-        self.failures(now)
-            .is_some_and(|(first, last)| last - first >= DOWN_AFTER)
+        let confirmed = self.failures(now).and_then(|run| run.confirmed);
+        confirmed.is_some_and(|(first, last)| last >= first + DOWN_AFTER)
     }
 }
 
@@ -262,15 +311,31 @@ mod tests {
     fn an_exhausted_quota_is_an_overload_for_over_a_minute_and_then_a_failure() {
         let mut window = Window::new(Duration::from_secs(1));
         let started = Instant::now();
-        let group = GroupId::new("town").unwrap();
-        for ticket in [(); 2].map(|()| window.enqueue(&group, started).0) {
+        let (group, bob) = (GroupId::new("town").unwrap(), UserId::new("bob").unwrap());
+        for ticket in [(); 2].map(|()| window.enqueue(&group, &bob, started).0) {
             window.succeed(ticket, started);
         }
         let failed_after_s = (0..200).find(|second| {
             let now = started + Duration::from_secs(*second);
-            let (ticket, _) = window.enqueue(&group, now);
+            let (ticket, _) = window.enqueue(&group, &bob, now);
             !window.fail(ticket, 1, FailureKind::Throttled, now)
         });
         assert_eq!(failed_after_s, Some(75));
+    }
+
+    #[test]
+    fn a_hook_is_down_only_if_several_senders_keep_failing() {
+        let mut window = Window::new(Duration::from_secs(1));
+        let (group, mut now) = (GroupId::new("town").unwrap(), Instant::now());
+        let mut is_down_after = |sender: &str| {
+            now += Duration::from_millis(500);
+            let (ticket, _) = window.enqueue(&group, &UserId::new(sender).unwrap(), now);
+            window.fail(ticket, 1, FailureKind::Busy, now);
+            window.is_down(now)
+        };
+        let alone = ["eve"; 10].into_iter().chain(["bob"]).chain(["eve"; 20]);
+        assert!(!alone.into_iter().any(&mut is_down_after));
+        assert!(["bob", "eve"].repeat(4).into_iter().any(&mut is_down_after));
+        assert!(!["eve"; 20].into_iter().all(is_down_after));
     }
 }

@@ -2,17 +2,17 @@
 //!
 //! The lists come first, so the hook sees the masked text, and its rewrite is stored as it is.
 
-use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::moderation::{Content, Review, ReviewKind, Verdict, WordAction};
-use throng_protocol::cluster::{Change, GrantClaims, MessageOptions, Refusal};
+use throng_protocol::cluster::{Change, GrantClaims, Refusal, StoredOptions};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId};
+use throng_protocol::model::Mentions;
 use throng_state::Reply as StateReply;
 use throng_state::command::{Command, MessageCommand, RewrittenCommand, RewrittenWrite};
 use throng_state::query::{self, Forecast};
 use tokio::time::Instant;
 
-use super::{blocked_word, filter_text};
+use super::{blocked_word, filter_text, review_id};
 use crate::cluster::moderation::{FilterResult, Rules};
 use crate::dispatch::message::channel_unknown;
 use crate::dispatch::{Context, files};
@@ -25,7 +25,10 @@ struct Write<'a> {
     claims: &'a GrantClaims,
     channel: ChannelNumber,
     id: ClientMessageId,
-    options: Option<&'a MessageOptions>,
+    /// The options of a new message.
+    options: Option<&'a StoredOptions>,
+    /// The mentions that an edit sets.
+    mentions: Option<&'a Mentions>,
     content: Content,
 }
 
@@ -40,7 +43,8 @@ impl<'a> Write<'a> {
                     claims: &message.claims,
                     channel: message.channel,
                     id: message.client_message_id,
-                    options: options.map(|stored| &stored.said),
+                    options,
+                    mentions: None,
                     content: Content {
                         body: message.body.clone(),
                         push_text: options.map(|stored| stored.push_text.clone()).unwrap_or_default(),
@@ -48,16 +52,18 @@ impl<'a> Write<'a> {
                         attachments: options
                             .map(|stored| stored.attachments.clone())
                             .unwrap_or_default(),
+                        names: Vec::new(),
                     },
                 });
             }
             MessageCommand::Change(change) => change,
             _ => return None,
         };
-        let mut content = Content::default();
+        let (mut content, mut new_mentions) = (Content::default(), None);
         let kind = match &change.change.said {
-            Change::Modify { body, .. } => {
+            Change::Modify { body, mentions } => {
                 content.body = body.clone();
+                new_mentions = mentions.as_deref();
                 ReviewKind::Edit(change.target)
             }
             Change::Expand { set, .. } if !set.is_empty() => {
@@ -72,6 +78,7 @@ impl<'a> Write<'a> {
             channel: change.channel,
             id: change.client_message_id,
             options: None,
+            mentions: new_mentions,
             content,
         })
     }
@@ -81,7 +88,7 @@ impl<'a> Write<'a> {
     fn is_binary(&self) -> bool {
         let declared = self
             .options
-            .map(|options| options.content_type.to_ascii_lowercase());
+            .map(|options| options.said.content_type.to_ascii_lowercase());
         let is_text = |kind: &str| kind.is_empty() || kind.starts_with("text") || kind.contains("json");
         declared.is_some_and(|kind| !is_text(&kind)) && str::from_utf8(&self.content.body).is_err()
     }
@@ -126,36 +133,70 @@ impl<'a> Write<'a> {
 
     /// The request to the hook. `hash` is that of the original content.
     fn review(&self, ctx: &Context, replica: &Replica, hash: [u8; 16]) -> Result<Review, Refusal> {
-        let (claims, info) = (
-            self.claims,
-            replica.read(|view| query::channel(view, self.channel))?,
-        );
-        let digest = Sha256::new()
-            .chain_update(self.channel.0.to_be_bytes())
-            .chain_update(claims.number.0.to_be_bytes())
-            .chain_update(self.id.0.to_be_bytes())
-            .chain_update(hash)
-            .finalize();
-        Ok(Review {
-            id: u128::from_be_bytes(std::array::from_fn(|at| digest[at])),
-            at_ms: ctx.cluster.now_ms(),
-            kind: self.kind,
-            app: claims.app.clone(),
-            group: claims.group.clone(),
-            channel: info.ok_or_else(|| channel_unknown(self.channel))?.channel,
-            sender: claims.user.clone(),
-            roles: claims.roles.iter().map(|role| role.name.clone()).collect(),
-            content_type: self
-                .options
-                .map(|options| options.content_type.clone())
-                .unwrap_or_default(),
-            targets: self
-                .options
-                .map(|options| options.targets.clone())
-                .unwrap_or_default(),
+        let id = review_id(&[
+            &self.channel.0.to_be_bytes(),
+            &self.claims.number.0.to_be_bytes(),
+            &self.id.0.to_be_bytes(),
+            &hash,
+        ]);
+        let mut review = Review {
+            id,
             content: self.content.clone(),
-            file_urls: Vec::new(),
-        })
+            ..blank_review(ctx, replica, self.claims, self.channel, self.kind)?
+        };
+        if let Some(options) = self.options {
+            describe_message(&mut review, options);
+        }
+        if let Some(mentions) = self.mentions {
+            review.mentions = mentions.clone();
+        }
+        Ok(review)
+    }
+}
+
+/// A review without an id and content. That of a change describes the stored message.
+pub(super) fn blank_review(
+    ctx: &Context,
+    replica: &Replica,
+    claims: &GrantClaims,
+    channel: ChannelNumber,
+    kind: ReviewKind,
+) -> Result<Review, Refusal> {
+    let info = replica.read(|view| query::channel(view, channel))?;
+    let mut review = Review {
+        id: 0,
+        at_ms: ctx.cluster.now_ms(),
+        kind,
+        app: claims.app.clone(),
+        group: Some(claims.group.clone()),
+        channel: Some(info.ok_or_else(|| channel_unknown(channel))?.channel),
+        sender: claims.user.clone(),
+        roles: claims.roles.iter().map(|role| role.name.clone()).collect(),
+        content_type: String::new(),
+        targets: Vec::new(),
+        thread: None,
+        mentions: Mentions::default(),
+        content: Content::default(),
+        file_urls: Vec::new(),
+    };
+    if let ReviewKind::Edit(target) | ReviewKind::Extension(target) | ReviewKind::Reaction(target) = kind
+        && let Some(options) = replica.read(|view| query::message_options(view, channel, target.seq))?
+    {
+        describe_message(&mut review, &options);
+    }
+    Ok(review)
+}
+
+/// Copies a message's options. An extension or a reaction mentions nobody, so a rule against mentions must not reject it.
+fn describe_message(review: &mut Review, options: &StoredOptions) {
+    review.content_type.clone_from(&options.said.content_type);
+    review.targets.clone_from(&options.said.targets);
+    review.thread = options.thread;
+    if matches!(review.kind, ReviewKind::Send | ReviewKind::Edit(_)) {
+        review.mentions = options.said.mentions.clone();
+        // A stored reply ends with the thread's participants, whom its sender has not mentioned.
+        let users = &mut review.mentions.users;
+        users.truncate(users.len().saturating_sub(options.replying.added.len()));
     }
 }
 

@@ -4,7 +4,7 @@ use throng_protocol::block::{Block, BlockVersions};
 use throng_protocol::cluster::{EntryRange, Page, PageState};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, Ts, UserNumber};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
-use throng_protocol::model::{ChannelInfo, EntryKind, GrantClaims};
+use throng_protocol::model::{ChannelInfo, EntryKind, GrantClaims, StoredOptions};
 
 use crate::error::ApplyError;
 use crate::keys;
@@ -215,6 +215,16 @@ pub fn targeted_readers(
         .unwrap_or_default();
     readers.push(entry.sender_number);
     Ok(readers)
+}
+
+/// The options of a stored message, with its current mentions; `None` if it has none, or does not exist.
+pub fn message_options(
+    view: &dyn View,
+    channel: ChannelNumber,
+    seq: Seq,
+) -> Result<Option<Box<StoredOptions>>, ApplyError> {
+    let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+    Ok(entry.and_then(|entry| entry.qualities))
 }
 
 /// Validates a grant for reading one channel; `None` if the channel's log is not on this shard.

@@ -30,6 +30,7 @@ pub fn hook(secret: &str) -> Hook {
         secret: secret.to_owned(),
         timeout_ms: 300,
         fails_open: true,
+        reviews_names: false,
     }
 }
 

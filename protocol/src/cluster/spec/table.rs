@@ -57,6 +57,8 @@ impl Feature {
         "word lists and hooks need",
     )
     .on_entry();
+    pub const NAME_REVIEWS: Self =
+        Self::new(ClusterVersion::reviews_names, "`review_names` needs").on_entry();
     pub const FILES: Self = Self::new(ClusterVersion::stores_files, "attachments need");
     pub const NOTIFY: Self = Self::new(
         ClusterVersion::stores_notification_settings,
@@ -438,7 +440,10 @@ impl ModerationRequest {
     fn spec(&self) -> Spec<'_> {
         let row = |since, peers| Spec::control(since, peers).requires(Feature::MODERATION);
         match self {
-            Self::Read { .. } | Self::Words { .. } | Self::Change { .. } => row(12, NOT_EDGE).routed(META),
+            Self::Change { change, .. } => Spec::control(12, NOT_EDGE)
+                .requires(change.feature())
+                .routed(META),
+            Self::Read { .. } | Self::Words { .. } => row(12, NOT_EDGE).routed(META),
             Self::Check { .. } | Self::HookStatus { .. } => row(12, NOT_EDGE).routed(Route::Local),
             Self::NodeHookStatus { .. } | Self::AwaitVersion { .. } => row(12, CORE).leaf(),
         }

@@ -6,22 +6,32 @@ use axum::routing::post;
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use throng_http::{Proxy, Secret};
-use throng_protocol::cluster::{Append, Refusal, Reply, ReplyResult, Request};
+use throng_protocol::cluster::reactions::{ReactionOperation, ReactionsRequest};
+use throng_protocol::cluster::{
+    Append, Change, DisplayInfoUpdate, GroupRequest, ProfileRequest, Refusal, Reply, ReplyResult, Request,
+    ShardRequest, UserProfileUpdate,
+};
 use throng_protocol::code::Code;
-use throng_protocol::ids::FileId;
-use throng_protocol::model::Attachment;
+use throng_protocol::ids::{ChannelId, Epoch, FileId, Position, Seq, UserId};
+use throng_protocol::model::{Attachment, ReactionAction, ReactionName};
 use throng_server_api::Cluster as _;
 use throng_server_api::moderation::hook_client;
 use throng_server_api::webhooks::HttpTransport;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::{Edge, HALL, POLICY, assert_refused, expand, modify, options};
+use super::{Edge, HALL, POLICY, app, assert_refused, expand, group, modify, options};
 use crate::support::{TIMEOUT, World};
 
 const HOOK: &str = "/v1/moderation/hooks/review";
 const ALLOW: &str = r#"{"action": "allow"}"#;
+const REJECT: &str = r#"{"action": "reject", "reason": "no links"}"#;
+const FIRST: Position = Position {
+    epoch: Epoch(1),
+    seq: Seq(1),
+};
 
 /// A call that waits for its response.
 struct Call {
@@ -161,7 +171,7 @@ async fn a_slow_hook_is_called_once_and_its_retries_pass_slow_mode() {
     let expected = json!({
         "id": id, "app": "first", "kind": "send", "group": "town", "channel": "hall", "place": null, "sender": "bob",
         "roles": [], "content_type": "", "targets": [], "text": "**** it", "push_text": "hi", "expansion": {},
-        "attachments": [],
+        "attachments": [], "thread": null, "names": {}, "mentions": {"all": false, "roles": [], "user_groups": [], "users": []},
     });
     assert_eq!(data, expected);
     assert!(matches!(
@@ -247,42 +257,31 @@ fn url_path(text: &Value) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_follows_on_failure_and_opens_only_its_groups_breaker() {
+async fn a_failure_follows_on_failure_is_not_cached_and_one_member_opens_no_breaker() {
     let hooked = Hooked::start().await;
     let (edge, world) = (&hooked.edge, &hooked.edge.world);
-    world
-        .put("/v1/groups/town/limits", json!({"body_bytes": 10}))
-        .await;
-    let oversized = r#"{"action": "rewrite", "text": "eleven byte"}"#;
-    for (id, status, body, cause) in [
-        (1, 200, "<html>", "not JSON"),
-        (2, 200, oversized, "too large"),
-        (3, 201, ALLOW, "status 201"),
-    ] {
-        let (answer, _) = hooked.exchange(&edge.text(id, "hello").await, status, body).await;
-        assert_refused(&answer, Code::Rejected, "the review failed");
+    let message = edge.text(1, "hello").await;
+    let failures = [
+        (200, "<html>", "not JSON"),
+        (201, ALLOW, "status 201"),
+        (500, "", "status 500"),
+    ];
+    for (status, body, cause) in failures.repeat(7) {
+        let (answer, _) = hooked.exchange(&message, status, body).await;
+        let is_outage = matches!(&answer, Err(Refusal::Overloaded { text, retry_after_ms: 1.. }) if text.contains("pre-send hook"));
+        assert!(is_outage, "{answer:?}");
         let status = world.get(HOOK).await;
         assert!(
             status["last_error"]["text"].as_str().unwrap().contains(cause),
             "{status}"
         );
     }
-    for id in 4..=20 {
-        hooked
-            .exchange(&edge.text(id, "hello").await, 500, "")
-            .await
-            .0
-            .unwrap_err();
-    }
     let status = world.get(HOOK).await;
     assert_eq!(
         (&status["failures"], &status["open_breakers"]),
-        (&json!(20), &json!(1))
+        (&json!(21), &json!(0))
     );
-    world.put("/v1/groups/village", json!({"creator": "bob"})).await;
-    world.put("/v1/groups/village/channels/hall", Value::Null).await;
-    let elsewhere = edge.message("village", 1, b"hello", |_| ()).await;
-    hooked.exchange(&elsewhere, 200, ALLOW).await.0.unwrap();
+    hooked.exchange(&message, 200, ALLOW).await.0.unwrap();
 
     // The receiver now hangs.
     hooked.configure(50, "allow").await;
@@ -296,4 +295,212 @@ async fn a_failure_follows_on_failure_and_opens_only_its_groups_breaker() {
         (&status["failures"], &status["open_breakers"]),
         (&json!(2), &json!(0))
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_413_and_an_unusable_rewrite_reject_although_the_hook_fails_open() {
+    let hooked = Hooked::start().await;
+    let (edge, world) = (&hooked.edge, &hooked.edge.world);
+    hooked.configure(5_000, "allow").await;
+    world
+        .put("/v1/groups/town/limits", json!({"body_bytes": 30_000}))
+        .await;
+    let rewrite = |bytes: usize| json!({"action": "rewrite", "text": "x".repeat(bytes)}).to_string();
+    for (id, status, body, failures) in [
+        (1, 413, String::new(), 0),
+        (2, 200, rewrite(30_001), 1),
+        (3, 200, rewrite(2 << 20), 2),
+    ] {
+        let (answer, _) = hooked
+            .exchange(&edge.text(id, "hello").await, status, &body)
+            .await;
+        assert_refused(&answer, Code::Rejected, "");
+        assert_eq!(world.get(HOOK).await["failures"], failures);
+    }
+
+    // This receiver closes without reading the body. Its first response is lost, and its second is cut off.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    world
+        .put(
+            HOOK,
+            json!({"url": url, "timeout_ms": 5_000, "on_failure": "allow"}),
+        )
+        .await;
+    tokio::spawn(async move {
+        for response in ["", "HTTP/1.1 413 Too Large\r\ncontent-length: 9\r\n\r\n"] {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+    let answer = hooked.settle(&edge.text(4, &"x".repeat(30_000)).await).await;
+    assert_refused(&answer, Code::Rejected, "too large");
+}
+
+/// Bob's change of a reaction to the first message.
+async fn react(edge: &Edge, name: &str, action: ReactionAction) -> Request {
+    let Request::Shard {
+        shard,
+        request: ShardRequest::Append(Append { channel, by, .. }),
+    } = edge.text(0, "").await
+    else {
+        panic!("not a message");
+    };
+    let operation = ReactionOperation::Change {
+        position: FIRST,
+        reaction: ReactionName::new(name).unwrap(),
+        action,
+    };
+    ReactionsRequest {
+        shard,
+        channel,
+        by,
+        operation,
+    }
+    .into()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_and_free_text_reactions_are_reviewed_with_their_messages_options() {
+    let hooked = Hooked::start().await;
+    let (edge, world) = (&hooked.edge, &hooked.edge.world);
+    let qualities = json!({"content_type": "note", "targets": ["ann"], "mentions": {"users": ["ann"]}});
+    let first = json!({"sender": "bob", "text": "hi", "qualities": qualities});
+    world.post(&format!("{HALL}/messages"), first).await;
+    let unmention = Change::Modify {
+        body: "text".into(),
+        mentions: Some(Box::default()),
+    };
+    let link = react(edge, "https://a.example", ReactionAction::Add).await;
+    for (request, kind, text, mentions) in [
+        (
+            edge.change(1, modify("text")).await,
+            "edit",
+            "text",
+            json!(["ann"]),
+        ),
+        (edge.change(2, unmention).await, "edit", "text", json!([])),
+        (edge.change(3, expand("a", "b")).await, "expand", "", json!([])),
+        (link.clone(), "react", "https://a.example", json!([])),
+    ] {
+        let (answer, data) = hooked.exchange(&request, 200, REJECT).await;
+        assert_refused(&answer, Code::Rejected, "no links");
+        let found = json!([
+            data["kind"],
+            data["text"],
+            data["mentions"]["users"],
+            data["targets"],
+            data["content_type"]
+        ]);
+        assert_eq!(found, json!([kind, text, mentions, ["ann"], "note"]));
+    }
+    let (answer, _) = hooked
+        .exchange(&link, 200, r#"{"action": "rewrite", "text": "a"}"#)
+        .await;
+    assert_refused(&answer, Code::Rejected, "reaction");
+    hooked.exchange(&link, 200, ALLOW).await.0.unwrap();
+
+    // None of these causes a call.
+    edge.ask(&link).await.unwrap();
+    edge.ask(&react(edge, "https://a.example", ReactionAction::Remove).await)
+        .await
+        .unwrap();
+    edge.ask(&react(edge, "👍🏽", ReactionAction::Add).await)
+        .await
+        .unwrap();
+    world
+        .put("/v1/groups/town/reactions", json!({"allowed": [":party:"]}))
+        .await;
+    edge.ask(&react(edge, ":party:", ReactionAction::Add).await)
+        .await
+        .unwrap();
+    assert_eq!(world.get(HOOK).await["calls"], 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_review_has_the_thread_and_the_mentions_of_a_new_message() {
+    let hooked = Hooked::start().await;
+    let edge = &hooked.edge;
+    edge.world.send("bob", "root", "key").await;
+    let reply = edge.message("town", 1, b"hi", |append| {
+        options(append).thread = Some(FIRST);
+        options(append).said.mentions.users = vec![UserId::new("ann").unwrap()];
+    });
+    let (_, data) = hooked.exchange(&reply.await, 200, REJECT).await;
+    assert_eq!(
+        (&data["thread"], &data["mentions"]["users"]),
+        (&json!("1-1"), &json!(["ann"]))
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_are_reviewed_as_text_if_the_hook_opts_in() {
+    let hooked = Hooked::start().await;
+    let (edge, world) = (&hooked.edge, &hooked.edge.world);
+    world
+        .patch(
+            "/v1/settings",
+            json!({"clients_set_profiles": true, "clients_set_titles": true}),
+        )
+        .await;
+    let (user, number) = edge.user("ann").await;
+    let by = Some(number);
+    let create = |name: &str| {
+        let (channel, private) = (ChannelId::new(name).unwrap(), false);
+        GroupRequest::CreateChannel { channel, by, private }.for_group(&app(), &group("town"))
+    };
+    edge.ask(&create("early")).await.unwrap();
+    let hook = json!({"url": hooked.url, "timeout_ms": 5_000, "on_failure": "reject", "review_names": true});
+    assert_eq!(world.put(HOOK, hook).await["review_names"], true);
+
+    let update = UserProfileUpdate {
+        display_name: Some("darn Ann".to_owned()),
+        ..UserProfileUpdate::default()
+    };
+    let profile = ProfileRequest::SetUser {
+        app: app(),
+        user: user.clone(),
+        by,
+        update,
+    };
+    let update = DisplayInfoUpdate {
+        title: Some("a".to_owned()),
+        topic: Some("b".to_owned()),
+    };
+    let title = ProfileRequest::SetHeading {
+        app: app(),
+        group: group("town"),
+        channel: None,
+        by,
+        update,
+    };
+    let club = GroupRequest::CreateGroup { user, number }.for_group(&app(), &group("club"));
+    for (request, expected) in [
+        (
+            Request::Profile(profile),
+            json!(["**** Ann", "", "", {"display_name": "**** Ann"}]),
+        ),
+        (
+            Request::Profile(title),
+            json!(["a\nb", "town", "", {"title": "a", "topic": "b"}]),
+        ),
+        (club, json!(["club", "club", "", {"group": "club"}])),
+        (
+            create("late"),
+            json!(["late", "town", "late", {"channel": "late"}]),
+        ),
+    ] {
+        let (answer, data) = hooked.exchange(&request, 200, REJECT).await;
+        assert_refused(&answer, Code::Rejected, "no links");
+        assert_eq!(
+            json!([data["text"], data["group"], data["channel"], data["names"]]),
+            expected
+        );
+        assert_eq!((&data["kind"], &data["sender"]), (&json!("name"), &json!("ann")));
+        hooked.exchange(&request, 200, ALLOW).await.0.unwrap();
+    }
+    edge.ask(&create("late")).await.unwrap();
+    world.put("/v1/groups/town/channels/exempt", Value::Null).await;
+    assert_eq!(world.get(HOOK).await["calls"], 8);
 }

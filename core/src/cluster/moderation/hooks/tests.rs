@@ -5,6 +5,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use throng_protocol::cluster::moderation::Content;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
+use throng_protocol::model::Mentions;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -12,7 +13,7 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// It rejects every message, so an allowed one is unreviewed. It hangs for the groups `hung-N`.
+/// It rejects every message, so an allowed one is unreviewed. It hangs for the groups `hung-N`, and for the sender `eve`.
 #[derive(Debug)]
 struct Receiver {
     workers: Arc<Semaphore>,
@@ -25,8 +26,9 @@ struct Receiver {
 impl HookClient for Receiver {
     fn call<'a>(&'a self, _: &'a Hook, review: &'a Review) -> BoxFuture<'a, Result<Verdict, HookFailure>> {
         Box::pin(async move {
+            let hangs = review.scope().as_str().starts_with("hung") || review.sender.as_str() == "eve";
             let place = match Arc::clone(&self.room).try_acquire_owned() {
-                Ok(place) if !review.group.as_str().starts_with("hung") => place,
+                Ok(place) if !hangs => place,
                 Err(_) if self.overflow != FailureKind::Timeout => {
                     return Err(self.overflow.with_text("full"));
                 }
@@ -65,6 +67,7 @@ impl Nodes {
                 secret: String::new(),
                 timeout_ms: TIMEOUT.as_millis() as u32,
                 fails_open: true,
+                reviews_names: false,
             });
             (hooks, Arc::new(hook), Counters::default())
         };
@@ -79,7 +82,7 @@ impl Nodes {
     }
 
     /// Retries a message until it has a verdict.
-    async fn send(&self, number: u32, group: &str) -> Verdict {
+    async fn send(&self, number: u32, group: &str, sender: &str) -> Verdict {
         let (hooks, hook, counters) = &self.0[number as usize % self.0.len()];
         let id = group
             .bytes()
@@ -90,12 +93,14 @@ impl Nodes {
                 at_ms: 0,
                 kind: ReviewKind::Send,
                 app: AppId::new("app").unwrap(),
-                group: GroupId::new(group).unwrap(),
-                channel: ChannelId::new("hall").unwrap(),
-                sender: UserId::new("bob").unwrap(),
+                group: GroupId::new(group).ok(),
+                channel: ChannelId::new("hall").ok(),
+                sender: UserId::new(sender).unwrap(),
                 roles: Vec::new(),
                 content_type: String::new(),
                 targets: Vec::new(),
+                thread: None,
+                mentions: Mentions::default(),
                 content: Content::default(),
                 file_urls: Vec::new(),
             };
@@ -125,7 +130,12 @@ impl Nodes {
             sleep(Duration::from_secs(number.into()) / rate).await;
             let began = Instant::now();
             (
-                self.send(number, &format!("{name}-{}", number % groups)).await,
+                self.send(
+                    number,
+                    &format!("{name}-{}", number % groups),
+                    &format!("user-{number}"),
+                )
+                .await,
                 began.elapsed(),
             )
         });
@@ -195,4 +205,23 @@ async fn a_group_is_reviewed_in_time_beside_a_flooding_or_a_hanging_one() {
         );
         assert!(quiet.1 <= wait_max, "{other}: {quiet:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_member_whose_calls_hang_does_not_stop_the_reviews_of_others() {
+    let nodes = &Nodes::new(1, 4, 100, QUEUES);
+    let flood = join_all((0..200).map(|number| async move {
+        sleep(Duration::from_millis(50) * number).await;
+        nodes.send(1_000 + number, "town-0", "eve").await
+    }));
+    let others = async {
+        sleep(5 * TIMEOUT).await;
+        assert_eq!(nodes.0[0].1.status().open_breakers, 0);
+        nodes.offer(2, "town", 1).await
+    };
+    let (_, (unreviewed, longest)) = join(flood, others).await;
+    assert!(
+        unreviewed <= 0.0 && longest <= TIMEOUT,
+        "{unreviewed} {longest:?}"
+    );
 }

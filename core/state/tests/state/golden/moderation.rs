@@ -1,6 +1,6 @@
 //! The commands and records of word lists, pre-send hooks and policies.
 
-use throng_protocol::cluster::moderation::{AppModeration, ModerationChange, WordAction, WordListInfo};
+use throng_protocol::cluster::moderation::{AppModeration, Hook, ModerationChange, WordAction, WordListInfo};
 use throng_protocol::model::Change;
 use throng_state::Command;
 use throng_state::command::{RewrittenCommand, RewrittenWrite};
@@ -30,12 +30,19 @@ pub fn rewritten_name(rewritten: &RewrittenCommand) -> &'static str {
     }
 }
 
+fn full_hook() -> Hook {
+    Hook {
+        reviews_names: true,
+        ..hook("s")
+    }
+}
+
 pub fn commands() -> Vec<Command> {
     vec![
         put_list("a", vec!["spam".to_owned()]),
         configure(ModerationChange::DeleteWordList { name: "a".to_owned() }),
         configure(ModerationChange::PutHook {
-            hook: hook("s"),
+            hook: full_hook(),
             keeps_secret: true,
         }),
         configure(ModerationChange::DeleteHook { name: "h".to_owned() }),
@@ -54,7 +61,7 @@ pub fn records() -> Vec<Sample> {
     };
     let config = AppModeration {
         word_lists: vec![list(WordAction::Reject), list(WordAction::Mask)],
-        hooks: vec![hook("s")],
+        hooks: vec![full_hook()],
         default: policy(),
     };
     vec![
