@@ -55,10 +55,12 @@ mod rate_limits;
 mod reactions;
 mod receipts;
 pub(crate) mod recovery;
+mod removed_runs;
 mod reports;
 mod search;
 mod signal;
 mod slow_log;
+mod suspensions;
 mod threads;
 mod typing;
 mod unread;
@@ -135,6 +137,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
     if matches!(peer, PeerId::Edge(_)) {
         capped::hide_from_non_participant(ctx, &request).await?;
     }
+    suspensions::refuse_request(ctx, peer, &request)?;
     match request {
         Request::Meta(request) => meta::execute(ctx, request).await,
         Request::Group { app, group, request } => group::execute(ctx, peer, app, group, request).await,
@@ -160,6 +163,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
         Request::Threads(request) => threads::execute(ctx, *request).await,
         Request::Files(request) => files::execute(ctx, *request).await,
         Request::Search(request) => search::execute(ctx, *request).await,
+        Request::Suspensions(request) => suspensions::execute(ctx, *request).await,
         Request::Import(request) => import::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }

@@ -615,3 +615,18 @@ pub const FILE_OVERDUE_MS: u64 = 10 * 60 * 1_000;
 
 /// The keys per request of `ctl files verify`. They fit into one page of an S3 listing.
 pub const FILES_VERIFIED_MAX: usize = 500;
+
+/// How long a change of a suspension waits for the other core nodes to enforce it. It leaves time for the commit within a back end's attempt.
+pub(crate) const SUSPENSION_PEERS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The age of a suspension at which a message shard queues its cleanup. Messages that were in review or in a queue are stored by then.
+pub(crate) const SUSPENSION_CLEANUP_DELAY: Duration = Duration::from_secs(1);
+
+/// The wait before a shard tries again to act on a change of a suspension.
+pub(crate) const SUSPENSION_RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+/// The maximum number of reads with which one request searches for the end of a run of removed messages: about 65,000 entries.
+pub(crate) const REMOVED_RUN_STEPS_MAX: usize = 128;
+
+/// The maximum number of long runs of removed messages that a node remembers: about 50 KiB.
+pub(crate) const REMOVED_RUNS_CACHED_MAX: usize = 1_024;

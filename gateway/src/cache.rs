@@ -1,4 +1,4 @@
-//! Caches of the core's state: history, download URLs, the directory, and the token keys, revoked tokens and rate limits of apps.
+//! Caches of the core's state: history, download URLs, the directory, and the token keys, revoked tokens, suspensions and rate limits of apps.
 
 pub(crate) mod auth;
 mod bounded;
@@ -7,6 +7,7 @@ pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod rate_limits;
 mod revoked_tokens;
+mod suspensions;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use directory::Directory;
 use history::{HistoryCache, PageStore};
 use rate_limits::RateLimits;
 use revoked_tokens::RevokedTokens;
+use suspensions::Suspensions;
 
 /// The caches of one incarnation of the cluster.
 #[derive(Debug)]
@@ -30,6 +32,7 @@ pub(crate) struct Caches {
     pub auth: Auth,
     pub rate_limits: RateLimits,
     pub revoked_tokens: RevokedTokens,
+    pub suspensions: Suspensions,
 }
 
 impl Caches {
@@ -51,6 +54,7 @@ impl Caches {
             auth: Auth::new(Arc::clone(upstream)),
             rate_limits: RateLimits::new(clock, Arc::clone(upstream), metrics.clone()),
             revoked_tokens: RevokedTokens::default(),
+            suspensions: Suspensions::new(Arc::clone(upstream)),
         }
     }
 }

@@ -195,7 +195,7 @@ pub(crate) const CACHED_PER_CONNECTION: usize = 2;
 /// The minimum capacity of the user and grant caches. Even on a small edge, one bot can be in thousands of groups.
 pub(crate) const CACHED_MIN: usize = 100_000;
 
-/// How often the edge polls for erased users. Core nodes block an erased name for three such intervals.
+/// How often the edge polls for erased and for suspended users. Core nodes block an erased name for three such intervals.
 pub(crate) const ERASURE_POLL: Duration = Duration::from_millis(400);
 
 /// How long an erased user is evicted again at each poll: longer than any login that was in flight.

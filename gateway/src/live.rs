@@ -10,6 +10,7 @@ pub(crate) mod page;
 mod presence;
 pub(crate) mod profiles;
 pub(crate) mod receipts;
+pub(crate) mod suspensions;
 
 use std::sync::Arc;
 

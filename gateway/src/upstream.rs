@@ -509,6 +509,8 @@ mod tests {
             first_attempt_ms: 0,
             target: Position::default(),
             change: Change::Recall.into(),
+            lock: None,
+            note: Default::default(),
         })
         .to(ShardId(101));
         assert!(!request.spec().is_harmless && Request::Node(NodeRequest::Clock).spec().is_harmless);

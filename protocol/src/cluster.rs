@@ -64,6 +64,8 @@ mod reply;
 pub mod reports;
 mod request;
 #[doc(hidden)]
+pub mod sanctions;
+#[doc(hidden)]
 pub mod search;
 mod settings;
 mod shards;
@@ -72,6 +74,8 @@ mod signal;
 pub mod slow_log;
 #[doc(hidden)]
 pub mod spec;
+#[doc(hidden)]
+pub mod suspensions;
 mod tally;
 #[doc(hidden)]
 pub mod threads;
@@ -366,6 +370,12 @@ pub struct AppendChange {
     pub target: Position,
     #[serde(with = "As::<encoding::Change>")]
     pub change: StoredChange,
+    /// For the event of a recall or deletion.
+    #[serde(with = "encoding::Since::<5>")]
+    pub note: sanctions::Note,
+    /// Locks or unlocks the extension keys that the app sets; `None` keeps their locks.
+    #[serde(with = "encoding::Since::<5>")]
+    pub lock: Option<bool>,
 }
 
 /// The maximum number of groups in one page; the same as for members.
@@ -425,6 +435,9 @@ pub struct MemberInfo {
     /// When the membership began, Unix milliseconds; 0 for the group's creator and for one from before cluster version 2.
     #[serde(with = "encoding::Since::<3>")]
     pub joined_at_ms: u64,
+    /// The actor and reason of the member's mute, if they are recorded.
+    #[serde(with = "encoding::Since::<5>")]
+    pub muted_by: Option<Box<sanctions::Attribution>>,
 }
 
 /// A channel's state on its group's management shard.

@@ -59,7 +59,7 @@ pub use online::OnlineState;
 pub use options::{Mentions, MessageOptions, OptionsError, Quote};
 pub use permissions::Permissions;
 pub use reaction::{ReactionAction, ReactionCounts, ReactionName, ReactionNameError};
-pub use report::ReportReason;
+pub use report::{ReportReason, ReportedVersion};
 pub use resolved::{ResolvedMentions, StoredChange, StoredMentions, StoredOptions, StoredQuote};
 pub use retention::{RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, Retention, RetentionError};
 pub use thread::{MessageIndex, ResolvedReply, ThreadSummary};

@@ -30,6 +30,7 @@ mod search;
 mod shards;
 mod slow_log;
 mod specs;
+mod suspensions;
 mod threads;
 mod values;
 
@@ -85,6 +86,7 @@ fn samples(version: u16) -> Samples {
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);
+    suspensions::add(&mut samples);
     samples
 }
 

@@ -31,7 +31,7 @@ TYPISTS_NAMED_MAX = 3
 ONLINE_USERS_MAX = 100
 MODIFY, EXPAND = 2, 5
 
-NAMES = {"group", "channel_name", "user", "sender", "device"}
+NAMES = {"group", "channel_name", "user", "sender", "device", "by"}
 CURSOR_BYTES_MAX = 16_384
 MENTIONS_PAGE_MAX = 50
 CHANNELS_LISTED_MAX = 100
@@ -46,6 +46,8 @@ DELETE_MESSAGES_S_MAX = 86_400
 REPORTS_LISTED_MAX = 100
 REPORTS_CURSOR_BYTES_MAX = 128
 REPORTERS_MAX = 20
+REPORTED_VERSIONS_MAX = 10
+SANCTION_REASON_BYTES_MAX = 512
 REACTIONS_MAX = 50
 REACTORS_LISTED_MAX = 100
 RECEIPTS_MAX = 500
@@ -148,7 +150,7 @@ def check(schema, name: str, fields: dict):
         return
     to_group = name in ("Signal", "Signalled", "ReadMembers", "SetGroupProfile") and fields["channel"] == ""
     for field, kind in schema.tables[name]:
-        if not (to_group and field == "channel") and (name, field, fields[field]) != ("Search", "sender", ""):
+        if not (to_group and field == "channel") and not (name in ("Search", "ReadReports") and (field, fields[field]) == ("sender", "")):
             _check_field(schema, field, kind, fields[field], refuse)
     if name in profile_fields.COUNTS_MAX and (invalid := profile_fields.invalid_field(name, fields, _is_name)):
         refuse("invalid_field", invalid)
@@ -347,7 +349,10 @@ def _check_skipped(fields: dict, refuse: Callable[[str, str], None]) -> None:
 
 
 def _check_moderation(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
-    """The limits of the frames for bans and reports (§4.11, §4.12)."""
+    """The limits of the frames for sanctions and reports (§4.3, §4.11, §4.12)."""
+    sanctions = [fields] if name in ("Kick", "Mute", "Ban") else fields.get("bans", [])
+    if any(len(one["reason"].encode()) > SANCTION_REASON_BYTES_MAX for one in sanctions):
+        refuse("invalid_field", "reason")
     if name == "Ban" and fields["delete_messages_s"] > DELETE_MESSAGES_S_MAX:
         refuse("invalid_field", "delete_messages_s")
     if name == "Bans" and len(fields["bans"]) > BANS_LISTED_MAX:
@@ -357,8 +362,12 @@ def _check_moderation(name: str, fields: dict, refuse: Callable[[str, str], None
     if name == "Reports":
         if len(fields["reports"]) > REPORTS_LISTED_MAX or len(fields["next"].encode()) > REPORTS_CURSOR_BYTES_MAX:
             refuse("invalid_field", "reports or next")
-        if any(len(report["reasons"]) // 2 > REPORTERS_MAX for report in fields["reports"]):
-            refuse("invalid_field", "reasons")
+        for report in fields["reports"]:
+            if len(report["versions"]) > REPORTED_VERSIONS_MAX or len(report["content_type"].encode()) > 64:
+                refuse("invalid_field", "versions or content_type")
+            _check_files("ReportedMessage", report, refuse)
+    if any(len(one["reasons"]) // 2 > REPORTERS_MAX for one in ([fields] if name == "ReadReports" else fields.get("reports", []))):
+        refuse("invalid_field", "reasons")
 
 
 def _check_reactions(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
@@ -481,7 +490,7 @@ def _check_field(schema, field, kind, value, refuse):
             refuse("invalid_field", field)
         for one in value:
             for inner, inner_kind in schema.tables[kind[1:-1]]:
-                if field == "opens" and one[inner] == "" and inner == "channel":
+                if (field, inner) in (("opens", "channel"), ("reports", "sender"), ("bans", "by")) and one[inner] == "":
                     continue
                 _check_field(schema, inner, inner_kind, one[inner], refuse)
 

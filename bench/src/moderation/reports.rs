@@ -11,10 +11,10 @@ use super::{Group, ModerationArgs, get};
 use crate::cluster::Cluster;
 use crate::report::Findings;
 
-/// The documented number of reporters that a report records, each with an event.
-const RECORDED_MAX: usize = 20;
+/// The documented number of reporters that a report lists, each with an event.
+const LISTED_MAX: usize = 20;
 
-/// The reporters that are connected at once: more than are recorded, so that they race for the last places.
+/// The reporters that are connected at once: more than are listed, so that they race for the last places.
 const CONCURRENCY: usize = 64;
 
 /// The most pages of the event stream that are read.
@@ -57,7 +57,7 @@ pub async fn run(args: &ModerationArgs, cluster: &Cluster, findings: &mut Findin
         length(&listed["reports"]),
         length(&listed["reports"][0]["reporters"]),
     );
-    let (events, due) = (events(cluster).await?, count.min(RECORDED_MAX));
+    let (events, due) = (events(cluster).await?, count.min(LISTED_MAX));
     findings.check(
         [records, recorded, events] == [1, due, due],
         format_args!(

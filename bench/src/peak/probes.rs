@@ -111,6 +111,7 @@ impl Moderator {
             user,
             until_ms: 0,
             delete_messages_s: 0,
+            reason: String::new(),
         };
         Ok(
             matches!(self.load.owner.call(ban).await?, Message::Fenced(fenced) if fenced.pending.is_empty() && fenced.more == 0),

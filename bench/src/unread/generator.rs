@@ -204,6 +204,8 @@ impl Generator {
             proposed_ms: self.now_ms(),
             target,
             change: change.into(),
+            note: None,
+            lock: None,
         })))
     }
 

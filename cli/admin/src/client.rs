@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use throng_output::failure::Failure;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{
     self, Anchor, ApiKey, ChannelInfo, ChannelRequest, Claim, Direction, FenceAt, FenceRequest, GroupRequest,
     LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineEdge, Page, PeerId, Permissions, REQUEST_LANE,
@@ -211,6 +212,7 @@ impl Admin {
             number,
             by: None,
             since: None,
+            note: Note::default(),
         })
         .of(&app, &group);
         self.fence(request).await

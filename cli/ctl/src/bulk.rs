@@ -39,7 +39,7 @@ pub enum MembersCommand {
     /// Remove, and optionally ban, all members who joined after a given time
     Remove(remove::RemoveArgs),
     /// List a group's bans
-    Bans(GroupArgs),
+    Bans(bans::BansArgs),
     /// Lift a user's ban from a group
     Unban(bans::UnbanArgs),
 }
@@ -61,12 +61,33 @@ pub struct GroupArgs {
     json: bool,
 }
 
+/// The actor and the reason of a sanction.
+#[derive(Debug, Clone, clap::Args)]
+struct NoteArgs {
+    /// The employee to record as the actor, who need not be a user
+    #[arg(long, value_name = "NAME")]
+    staff: Option<String>,
+    /// The reason to record
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+}
+
+impl NoteArgs {
+    /// The Server API's fields. Unset ones are omitted, because an older release refuses them.
+    fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let fields = [("staff", &self.staff), ("reason", &self.reason)];
+        fields
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value.as_deref()?)))
+    }
+}
+
 pub async fn run(command: MembersCommand) -> Result<Exit, Failure> {
     let common = match &command {
         MembersCommand::Import(args) => &args.common,
         MembersCommand::Export(args) => &args.common,
         MembersCommand::Remove(args) => &args.common,
-        MembersCommand::Bans(args) => args,
+        MembersCommand::Bans(args) => &args.common,
         MembersCommand::Unban(args) => &args.common,
     };
     let file = ClusterFile::read(&common.cluster)?;

@@ -158,6 +158,9 @@ impl Sdk {
                     next: "check the token's app, and list only edges that serve it in `edges` of cluster.json".to_owned(),
                     ..Failure::token(false, text, &edges)
                 },
+                Some(Code::Suspended) => {
+                    Failure::new("the edge rejected the client", edges, "wait until the suspension ends, or lift it").with_cause(text)
+                }
                 Some(Code::InvalidField) => {
                     Failure::new("the edge rejected the client", edges, "correct the user name or the token").with_cause(text)
                 }

@@ -5,8 +5,9 @@ pub use crate::compat::rollback::*;
 use throng_protocol::placement::Plane;
 
 /// Revocations come first on each plane: they must be repeated, whereas users notice the other losses themselves.
-const ROLLED_BACK: [(Plane, &str); 11] = [
+const ROLLED_BACK: [(Plane, &str); 12] = [
     (Plane::Meta, "erasures of users that no recovered shard knows"),
+    (Plane::Meta, "suspensions and their lifting"),
     (
         Plane::Meta,
         "removals of token keys and API keys, and deletions of apps",

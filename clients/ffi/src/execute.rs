@@ -113,7 +113,6 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
 
 async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Outcome {
     use GroupCommand as C;
-    let fenced = |fenced: throng_client::Fenced| Ok(Reply::Fenced { fence: fenced.into() });
     match command {
         C::Create => to_outcome(client.create_group(group).await),
         C::Join => to_outcome(client.join(group).await),
@@ -124,16 +123,21 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
         C::ReadRights => Ok(Reply::FoundRights {
             rights: client.rights(group).await?.into(),
         }),
-        C::Kick { user } => fenced(client.kick(group, &parse_name("user", &user)?).await?),
-        C::Mute { user, duration_ms } => {
-            let span = Duration::from_millis(duration_ms);
-            fenced(client.mute(group, &parse_name("user", &user)?, span).await?)
-        }
-        C::Unmute { user } => fenced(client.unmute(group, &parse_name("user", &user)?).await?),
-        C::Ban { user, terms } => moderation::ban(client, group, &user, terms).await,
+        C::Kick { user, reason } => moderation::kick(client, group, &user, &reason).await,
+        C::Mute {
+            user,
+            duration_ms: ms,
+            reason,
+        } => moderation::mute(client, group, &user, ms, &reason).await,
+        C::Unmute { user } => moderation::unmute(client, group, &user).await,
+        C::Ban { user, terms, reason } => moderation::ban(client, group, &user, terms, &reason).await,
         C::Unban { user } => to_outcome(client.unban(group, &parse_name("user", &user)?).await),
         C::ReadBans { limit } => moderation::bans(client, group, limit).await,
-        C::ReadReports { limit } => moderation::reports(client, group, limit).await,
+        C::ReadReports {
+            limit,
+            reasons,
+            sender,
+        } => moderation::reports(client, group, &reasons, sender.as_deref(), limit).await,
         C::ReadAllowedReactions => reactions::allowed(client, group).await,
         C::SendSignal {
             channel,
@@ -171,11 +175,10 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
             count: client.member_count(group).await?,
         }),
         C::ReadProfile => Ok(client.group_profile(group).await?.into()),
-        C::SetProfile { title, topic } => to_outcome(
-            client
-                .set_group_profile(group, members::display_info_update(title, topic))
-                .await,
-        ),
+        C::SetProfile { title, topic } => {
+            let update = members::display_info_update(title, topic);
+            to_outcome(client.set_group_profile(group, update).await)
+        }
     }
 }
 
@@ -328,7 +331,9 @@ async fn on_message(
             let reason = moderation::reason(&reason)?;
             return to_outcome(client.report(group, channel, target, reason).await);
         }
-        C::ReadFiles => return Ok(client.file_urls(group, channel, target).await?.into()),
+        C::ReadFiles { reported } => {
+            return Ok(client.read_files(group, channel, target, reported).await?.into());
+        }
         C::CloseReport => return to_outcome(client.close_report(group, channel, target).await),
         C::ReadExpansion => {
             let keys = client.whole_expansion(group, channel, target).await?.expansion;

@@ -60,7 +60,7 @@ pub use log::{
 };
 pub use logs::{LogLevel, LogRecord, next_log, set_log_level};
 pub use members::{Heading, Member, MemberPage, Profile};
-pub use moderation::{BanTerms, BannedUser, ReportedMessage};
+pub use moderation::{BanTerms, BannedUser, ReportedMessage, ReportedVersion};
 pub use notices::Notices;
 pub use notifications::{EffectiveLevel, NotificationSettings, NotifyCommand, NotifySetting, QuietHours};
 pub use outbox::{CancelOutcome, LocalFile, Outbox, OutboxView, PendingMessage, SendStatus};

@@ -138,9 +138,9 @@ impl From<Request> for Command {
             R::Leave { group } => in_group(group, G::Leave),
             R::Channels { group, .. } => in_group(group, G::ListChannels),
             R::Unread { group, .. } => in_group(group, G::UnreadChannels),
-            R::Kick { group, user } => in_group(group, G::Kick { user }),
+            R::Kick { group, user } => in_group(group, G::Kick { user, reason: String::new() }),
             R::Mute { group, user, seconds } => {
-                in_group(group, G::Mute { user, duration_ms: seconds.saturating_mul(1_000) })
+                in_group(group, G::Mute { user, duration_ms: seconds.saturating_mul(1_000), reason: String::new() })
             }
             R::CreateChannel { group, channel } => in_channel(group, channel, C::Create),
             R::Send { group, channel, body, id } => {

@@ -85,7 +85,7 @@ def arguments(op: str, request: dict[str, Any]) -> dict[str, Any]:
     return parsed
 
 
-def attachments(message: Entry | throng.PendingMessage) -> list[dict[str, Any]]:
+def attachments(message: Entry | throng.PendingMessage | throng.ReportedMessage) -> list[dict[str, Any]]:
     return [asdict(one) | {"id": str(one.id)} for one in message.attachments]
 
 
@@ -127,10 +127,12 @@ def encode(value: Any) -> Any:
         case throng.Rights():
             return {"permissions": value.permissions, "roles": value.roles, "muted": value.muted_until is not None}
         case throng.BannedUser():
-            return {"user": value.user, "until_ms": millis(value.until)}
+            terms = {"by": value.by, "reason": value.reason, "locked": value.is_locked}
+            return {"user": value.user, "until_ms": millis(value.until)} | terms
         case throng.ReportedMessage():
-            first = {"reported_ms": millis(value.reported_at)}
-            return {"channel": value.channel, "position": value.place, "reasons": value.reasons} | first
+            first = {"reported_ms": millis(value.reported_at), "sender": value.sender}
+            evidence = {"texts": [version.text for version in value.versions], "attachments": attachments(value)}
+            return {"channel": value.channel, "position": value.place, "reasons": value.reasons} | first | evidence
         case throng.Expansion():
             return value.values
         case throng.BlockVersions():
@@ -239,9 +241,8 @@ class Driver:
         return await anext(self.client.rate_limits())
 
     async def ban(self, group: str, user: str, seconds: timedelta | None = None, **given: Any) -> None:
-        await self.client.ban(
-            group, user, until=given.get("until", seconds), delete_messages=given.get("delete_messages", 0)
-        )
+        options = {name: given[name] for name in ("delete_messages", "reason") if name in given}
+        await self.client.ban(group, user, until=given.get("until", seconds), **options)
 
     async def set_notifications(self, level: Any = None, seconds: timedelta | None = None, **given: Any) -> None:
         given.setdefault("until", seconds)
@@ -363,7 +364,8 @@ class Driver:
 
         async def run() -> None:
             if "file" in given:
-                await self.client.download(group, channel, given["target"], int(given["file"]), path, progress=progress)
+                download = self.client.download_reported if given.get("reported") else self.client.download
+                await download(group, channel, given["target"], int(given["file"]), path, progress=progress)
             else:
                 file = await self.client.upload(group, channel, path, given["media_type"], progress=progress)
                 await self.client.send(group, channel, given["body"], attachments=[replace(file, width=given["width"])])

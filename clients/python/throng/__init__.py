@@ -39,7 +39,7 @@ from ._messages import (
     SkipReason,
     ThreadSummary,
 )
-from ._moderation import BannedUser, ReportedMessage, ReportReason
+from ._moderation import BannedUser, ReportedMessage, ReportedVersion, ReportReason
 from ._notifications import (
     EffectiveLevel,
     ListedDevice,
@@ -128,6 +128,7 @@ __all__ = [
     "ReactorPage",
     "ReceiptSharing",
     "ReportedMessage",
+    "ReportedVersion",
     "ReportReason",
     "Rights",
     "Row",

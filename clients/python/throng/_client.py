@@ -191,14 +191,15 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
         """Returns the user's permissions, roles and mute in a group."""
         return _convert.rights((await self._in_group(group, ffi.GroupCommand.READ_RIGHTS())).rights)
 
-    async def kick(self, group: str, user: str) -> Fence:
-        """Removes a user from a group."""
-        return _convert.fence((await self._in_group(group, ffi.GroupCommand.KICK(native_text("user", user)))).fence)
+    async def kick(self, group: str, user: str, *, reason: str = "") -> Fence:
+        """Removes a user from a group. A `reason` of up to 512 bytes goes to the app's back end."""
+        command = ffi.GroupCommand.KICK(native_text("user", user), native_text("reason", reason))
+        return _convert.fence((await self._in_group(group, command)).fence)
 
-    async def mute(self, group: str, user: str, seconds: int | timedelta) -> Fence:
-        """Stops a user from sending for a time; 0 unmutes."""
-        user, ms = native_text("user", user), native_millis("seconds", seconds)
-        command = ffi.GroupCommand.MUTE(user, ms) if ms else ffi.GroupCommand.UNMUTE(user)
+    async def mute(self, group: str, user: str, seconds: int | timedelta, *, reason: str = "") -> Fence:
+        """Stops a user from sending for a time, with a `reason` as for a kick; 0 unmutes."""
+        user, ms, reason = native_text("user", user), native_millis("seconds", seconds), native_text("reason", reason)
+        command = ffi.GroupCommand.MUTE(user, ms, reason) if ms else ffi.GroupCommand.UNMUTE(user)
         return _convert.fence((await self._in_group(group, command)).fence)
 
     async def unmute(self, group: str, user: str) -> Fence:
@@ -206,13 +207,21 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
         return await self.mute(group, user, 0)
 
     async def ban(
-        self, group: str, user: str, *, until: datetime | timedelta | None = None, delete_messages: int | timedelta = 0
+        self,
+        group: str,
+        user: str,
+        *,
+        until: datetime | timedelta | None = None,
+        delete_messages: int | timedelta = 0,
+        reason: str = "",
     ) -> Fence:
         """Removes a user from a group and refuses their joins, permanently or `until` a time or for a duration.
 
         `delete_messages` deletes their messages of up to 24 past hours (a number means seconds), in the background.
+        A `reason` of up to 512 bytes goes to the app's back end and the group's moderators.
         """
-        command = ffi.GroupCommand.BAN(native_text("user", user), native_ban(until, delete_messages))
+        user, terms = native_text("user", user), native_ban(until, delete_messages)
+        command = ffi.GroupCommand.BAN(user, terms, native_text("reason", reason))
         return _convert.fence((await self._in_group(group, command)).fence)
 
     async def unban(self, group: str, user: str) -> None:
@@ -230,9 +239,16 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
         """Reports a message to the moderators. Idempotent."""
         await self._on_message(group, channel, target, ffi.MessageCommand.REPORT(native_reason(reason)))
 
-    async def reports(self, group: str, *, limit: int = 0) -> list[ReportedMessage]:
-        """Lists up to `limit` open reports, oldest first; with 0, all. Needs the permission `delete_messages`."""
-        reply = await self._in_group(group, ffi.GroupCommand.READ_REPORTS(native_limit(limit)))
+    async def reports(
+        self, group: str, *, limit: int = 0, reasons: Iterable[ReportReason] = (), sender: str | None = None
+    ) -> list[ReportedMessage]:
+        """Lists up to `limit` open reports, oldest first; with 0, all. Needs the permission `delete_messages`.
+
+        It lists only reports with one of `reasons` unless that is empty, and only of `sender`'s messages if given.
+        """
+        names = native_list("reasons", reasons, "a list of ReportReasons", lambda _, reason: native_reason(reason))
+        command = ffi.GroupCommand.READ_REPORTS(native_limit(limit), names, native_optional_text("sender", sender))
+        reply = await self._in_group(group, command)
         return [_convert.reported_message(report) for report in reply.reports]
 
     async def close_report(self, group: str, channel: str, target: Position) -> None:

@@ -29,7 +29,7 @@ from ._messages import (
     SkipReason,
     ThreadSummary,
 )
-from ._moderation import BannedUser, ReportedMessage, ReportReason
+from ._moderation import BannedUser, ReportedMessage, ReportedVersion, ReportReason
 from ._notifications import effective_level
 from ._pending import ChatItem, ChatSplice, PendingMessage, SendStatus
 from ._presence import Audience
@@ -282,13 +282,25 @@ def fence(native: _native.Fence) -> Fence:
 
 
 def banned_user(native: _native.BannedUser) -> BannedUser:
-    return BannedUser(user=native.user, until=None if native.until_ms is None else from_millis(native.until_ms))
+    until = None if native.until_ms is None else from_millis(native.until_ms)
+    return BannedUser(user=native.user, until=until, by=native.by, reason=native.reason, is_locked=native.is_locked)
+
+
+def reported_version(native: _native.ReportedVersion) -> ReportedVersion:
+    reported_at = from_millis(native.reported_ms)
+    return ReportedVersion(reported_at=reported_at, body=native.body, is_truncated=native.is_truncated)
 
 
 def reported_message(native: _native.ReportedMessage) -> ReportedMessage:
-    reported_at, reasons = from_millis(native.reported_ms), [ReportReason(name) for name in native.reasons]
     return ReportedMessage(
-        channel=native.channel, place=position(native.place), reported_at=reported_at, reasons=reasons
+        channel=native.channel,
+        place=position(native.place),
+        reported_at=from_millis(native.reported_ms),
+        reasons=[ReportReason(name) for name in native.reasons],
+        sender=native.sender,
+        versions=[reported_version(version) for version in native.versions],
+        content_type=native.content_type,
+        attachments=[Attachment(**vars(item)) for item in native.attachments],
     )
 
 

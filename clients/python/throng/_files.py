@@ -2,7 +2,7 @@
 
 import asyncio
 import secrets
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Awaitable, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
@@ -73,12 +73,20 @@ class FileMethods(Calls):
         progress: Progress | None = None,
     ) -> None:
         """Saves an attachment or a thumbnail. A failed or cancelled download leaves `path` as it was."""
-        id, destination, report = native_number("id", id), Path(native_path("path", path)), _monotonic(progress)
-        if (url := (await self.file_urls(group, channel, message)).urls.get(id)) is None:
-            raise Error("the message has no such file", "target_unknown")
-        with _atomic_write(destination) as file:
-            if failure := await _run("GET", url, {}, file, report):
-                raise failure
+        await _save(lambda: self.file_urls(group, channel, message), id, path, progress)
+
+    async def download_reported(
+        self,
+        group: str,
+        channel: str,
+        message: Position,
+        id: int,
+        path: str | PathLike[str],
+        *,
+        progress: Progress | None = None,
+    ) -> None:
+        """Like `download`, for a file of `report_files`."""
+        await _save(lambda: self.report_files(group, channel, message), id, path, progress)
 
     async def prepare_upload(self, group: str, channel: str, id: int, size: int, media_type: str) -> UploadUrl | None:
         """Starts an upload under a random `id`. Repeat it after the `PUT`: `None` means that the file is stored."""
@@ -88,9 +96,27 @@ class FileMethods(Calls):
 
     async def file_urls(self, group: str, channel: str, message: Position) -> FileUrls:
         """Returns short-lived download URLs for a message's attachments and thumbnails."""
+        return await self._read_files(group, channel, message, reported=False)
+
+    async def report_files(self, group: str, channel: str, message: Position) -> FileUrls:
+        """Returns URLs for the files that a message's open report keeps. Needs the permission `delete_messages`."""
+        return await self._read_files(group, channel, message, reported=True)
+
+    async def _read_files(self, group: str, channel: str, message: Position, *, reported: bool) -> FileUrls:
         key, position = native_channel(group, channel), native_position("message", message)
-        reply = await self._request(ffi.Command.ON_MESSAGE(*key, position, ffi.MessageCommand.READ_FILES()))
+        reply = await self._request(ffi.Command.ON_MESSAGE(*key, position, ffi.MessageCommand.READ_FILES(reported)))
         return FileUrls(reply.urls, reply.expires_in_ms)
+
+
+async def _save(
+    read_urls: Callable[[], Awaitable[FileUrls]], id: int, path: str | PathLike[str], progress: Progress | None
+) -> None:
+    id, destination, report = native_number("id", id), Path(native_path("path", path)), _monotonic(progress)
+    if (url := (await read_urls()).urls.get(id)) is None:
+        raise Error("the message has no such file", "target_unknown")
+    with _atomic_write(destination) as file:
+        if failure := await _run("GET", url, {}, file, report):
+            raise failure
 
 
 async def put(url: str, headers: dict[str, str], file: BinaryIO, size: int, report: Progress) -> Error | None:

@@ -436,10 +436,21 @@ impl Client {
     /// Returns when the kick is in effect in every channel, or after two seconds with the channels that are still
     /// pending. Await it before sending a message that depends on it.
     pub async fn kick(&self, group: &GroupId, user: &UserId) -> Result<Fenced, RequestError> {
+        self.kick_with_reason(group, user, "").await
+    }
+
+    /// Like [`Self::kick`], with a reason of up to 512 bytes for the app's back end.
+    pub async fn kick_with_reason(
+        &self,
+        group: &GroupId,
+        user: &UserId,
+        reason: &str,
+    ) -> Result<Fenced, RequestError> {
         let kick = Kick {
             request: UNSENT,
             group: group.clone(),
             user: user.clone(),
+            reason: reason.to_owned(),
         };
         self.call(kick).await.map(Into::into)
     }
@@ -452,11 +463,23 @@ impl Client {
         user: &UserId,
         duration: Duration,
     ) -> Result<Fenced, RequestError> {
+        self.mute_with_reason(group, user, duration, "").await
+    }
+
+    /// Like [`Self::mute`], with a reason of up to 512 bytes for the app's back end.
+    pub async fn mute_with_reason(
+        &self,
+        group: &GroupId,
+        user: &UserId,
+        duration: Duration,
+        reason: &str,
+    ) -> Result<Fenced, RequestError> {
         let mute = Mute {
             request: UNSENT,
             group: group.clone(),
             user: user.clone(),
             until_ms: 0,
+            reason: reason.to_owned(),
         };
         let fenced: message::Fenced =
             downcast(self.call_expiring(ExpiringRequest::Mute(mute), duration).await?)?;
@@ -475,6 +498,7 @@ impl Client {
             group: group.clone(),
             user: user.clone(),
             until_ms,
+            reason: String::new(),
         };
         self.call(mute).await.map(Into::into)
     }

@@ -181,6 +181,7 @@ pub enum CloseReason {
     Local,
     /// The cluster refused the session: the token is invalid, expired or of another cluster, or there is no common
     /// protocol version. An open session ends with `token_invalid` when a back end signs the user out or erases the user.
+    /// The code is `suspended` while the app has suspended the user.
     #[error("refused: {text}")]
     Refused {
         /// The protocol error code, if this build knows it.

@@ -66,11 +66,34 @@ impl Client {
         channel: &ChannelId,
         position: Position,
     ) -> Result<FileUrls, RequestError> {
+        self.read_files(group, channel, position, false).await
+    }
+
+    /// Reads download URLs for the files that a message's open report keeps, even after a recall. Requires `delete_messages`.
+    pub async fn report_files(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+    ) -> Result<FileUrls, RequestError> {
+        self.read_files(group, channel, position, true).await
+    }
+
+    /// [`Self::report_files`] if `reported`, and otherwise [`Self::file_urls`].
+    #[doc(hidden)]
+    pub async fn read_files(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+        reported: bool,
+    ) -> Result<FileUrls, RequestError> {
         let read = ReadFiles {
             request: UNSENT,
             group: group.clone(),
             channel: channel.clone(),
             position,
+            reported,
         };
         let response = self.call(read).await?;
         Ok(FileUrls {

@@ -129,7 +129,7 @@ pub use throng_protocol::message::{
 };
 pub use throng_protocol::model::{
     Annotations, Attachment, AttachmentKind, Change, Mention, MentionFlags, OnlineState, ReactionCounts,
-    ReactionName, ReactionNameError, ReportReason, ThreadSummary,
+    ReactionName, ReactionNameError, ReportReason, ReportedVersion, ThreadSummary,
 };
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,

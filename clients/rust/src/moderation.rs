@@ -5,7 +5,7 @@ use std::time::Duration;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, Position, UserId};
 use throng_protocol::message::{self, Ban, CloseReport, ReadBans, ReadReports, Report, UNSENT, Unban};
-use throng_protocol::model::ReportReason;
+use throng_protocol::model::{Attachment, ReportReason, ReportedVersion};
 
 use crate::client::{Client, Fenced, downcast};
 use crate::driver::ExpiringRequest;
@@ -56,9 +56,15 @@ pub struct BannedUser {
     pub user: UserId,
     /// The end of the ban in Unix milliseconds, by the cluster's clock; `None` if it is permanent.
     pub until_ms: Option<u64>,
+    /// The member who imposed the ban; `None` for the app, and for a ban from before cluster version 5.
+    pub by: Option<UserId>,
+    /// The reason; empty for none.
+    pub reason: String,
+    /// Whether only the app can lift or replace the ban.
+    pub locked: bool,
 }
 
-/// The open report of a message. [`Client::messages`] reads its content.
+/// The open report of a message, with its evidence. [`Client::messages`] reads the message's current content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReportedMessage {
@@ -70,6 +76,14 @@ pub struct ReportedMessage {
     pub reported_ms: u64,
     /// The reason of each of the first 20 reporters.
     pub reasons: Vec<ReportReason>,
+    /// The message's sender; `None` for the app.
+    pub sender: Option<UserId>,
+    /// The body as it was reported, oldest first. Empty if no evidence is kept, and then so are the next two fields.
+    pub versions: Vec<ReportedVersion>,
+    /// The message's content type.
+    pub content_type: String,
+    /// The message's files; see [`Client::report_files`].
+    pub attachments: Vec<Attachment>,
 }
 
 impl Client {
@@ -83,12 +97,24 @@ impl Client {
         user: &UserId,
         options: BanOptions,
     ) -> Result<Fenced, RequestError> {
+        self.ban_with_reason(group, user, options, "").await
+    }
+
+    /// Like [`Self::ban`], with a reason of up to 512 bytes for the app's back end and the group's moderators.
+    pub async fn ban_with_reason(
+        &self,
+        group: &GroupId,
+        user: &UserId,
+        options: BanOptions,
+        reason: &str,
+    ) -> Result<Fenced, RequestError> {
         let ban = Ban {
             request: UNSENT,
             group: group.clone(),
             user: user.clone(),
             until_ms: options.until_ms,
             delete_messages_s: options.delete_messages_s,
+            reason: reason.to_owned(),
         };
         let fenced: message::Fenced = match options.duration {
             Some(duration) => downcast(self.call_expiring(ExpiringRequest::Ban(ban), duration).await?)?,
@@ -123,6 +149,9 @@ impl Client {
             all.extend(bans.map(|ban| BannedUser {
                 user: ban.user,
                 until_ms: (ban.until_ms != 0).then_some(ban.until_ms),
+                by: ban.by,
+                reason: ban.reason,
+                locked: ban.locked,
             }));
             if page.next <= after || remaining(limit, all.len()) == 0 {
                 return Ok(all);
@@ -150,8 +179,19 @@ impl Client {
     }
 
     /// Lists up to `limit` open reports of a group, oldest first; with 0, all. Requires the permission
-    /// `delete_messages`, and covers only messages that the user can read.
+    /// `delete_messages`, and covers only other senders' messages that the user can read.
     pub async fn reports(&self, group: &GroupId, limit: u32) -> Result<Vec<ReportedMessage>, RequestError> {
+        self.reports_matching(group, &[], None, limit).await
+    }
+
+    /// Like [`Self::reports`], but only those with one of `reasons` unless it is empty, and only of `sender`'s messages if given.
+    pub async fn reports_matching(
+        &self,
+        group: &GroupId,
+        reasons: &[ReportReason],
+        sender: Option<&UserId>,
+        limit: u32,
+    ) -> Result<Vec<ReportedMessage>, RequestError> {
         let request = UNSENT;
         let mut cursor = String::new();
         let mut all = Vec::new();
@@ -162,15 +202,28 @@ impl Client {
                     request,
                     group,
                     cursor,
+                    reasons: reasons.to_vec(),
+                    sender: sender.cloned(),
                 })
                 .await?;
-            let reports = page.reports.into_iter().take(remaining(limit, all.len()));
-            all.extend(reports.map(|report| ReportedMessage {
-                channel: report.channel,
-                position: report.position,
-                reported_ms: report.reported_ms,
-                reasons: report.reasons,
-            }));
+            for report in page.reports {
+                // An older edge ignores the filters.
+                let has_reason =
+                    reasons.is_empty() || reasons.iter().any(|reason| report.reasons.contains(reason));
+                let has_sender = sender.is_none() || sender == report.sender.as_ref();
+                if has_reason && has_sender && remaining(limit, all.len()) > 0 {
+                    all.push(ReportedMessage {
+                        channel: report.channel,
+                        position: report.position,
+                        reported_ms: report.reported_ms,
+                        reasons: report.reasons,
+                        sender: report.sender,
+                        versions: report.versions,
+                        content_type: report.content_type,
+                        attachments: report.attachments,
+                    });
+                }
+            }
             if page.next.is_empty() || remaining(limit, all.len()) == 0 {
                 return Ok(all);
             }

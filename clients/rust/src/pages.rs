@@ -65,6 +65,19 @@ impl Client {
         self.read_range(group, channel, read.into()).await
     }
 
+    /// Like [`Self::history_skipping_publications`]. If the page would have only changes and removed messages, it ends before that run.
+    pub async fn history_skipping_removed(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        before: Seq,
+        limit: u32,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
+        (read.skip_publications, read.skip_removed) = (true, before != Seq(0));
+        self.read_range(group, channel, read.into()).await
+    }
+
     /// Like [`Self::sync`], with annotations.
     pub async fn sync_annotated(
         &self,

@@ -12,6 +12,16 @@ use crate::pages::AnnotatedPage;
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 use crate::timeline_access::TimelineAccess;
 
+/// The runs of entries that a page may leave out. Each kind includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SkippedRuns {
+    Publications,
+    /// Changes, and recalled or deleted messages. Only for a chat, which refreshes the messages that they have changed.
+    Removed,
+    /// Replies that are only in their thread.
+    Replies,
+}
+
 impl Client {
     /// Subscribes to a channel for display, continuing after the last entry of `timeline`, which may be empty.
     ///
@@ -76,7 +86,11 @@ impl Client {
         let start = subscription.start();
         if last != Some(start) {
             let after = start.seq.next();
-            self.load_into(group, channel, timeline, after, Direction::Before, false)
+            let runs = match reader {
+                Reader::Chat => SkippedRuns::Removed,
+                _ => SkippedRuns::Publications,
+            };
+            self.load_into(group, channel, timeline, after, Direction::Before, runs)
                 .await?;
         }
         Ok(subscription)
@@ -95,8 +109,15 @@ impl Client {
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {
-        self.load_into(group, channel, timeline, anchor, direction, false)
-            .await
+        self.load_into(
+            group,
+            channel,
+            timeline,
+            anchor,
+            direction,
+            SkippedRuns::Publications,
+        )
+        .await
     }
 
     pub(crate) async fn load_into(
@@ -106,7 +127,7 @@ impl Client {
         timeline: &mut impl TimelineAccess,
         anchor: Seq,
         direction: Direction,
-        hides_replies: bool,
+        runs: SkippedRuns,
     ) -> Result<(), RequestError> {
         let is_before = direction == Direction::Before;
         let mut read = History::at(
@@ -117,7 +138,10 @@ impl Client {
             PAGE_ENTRIES_MAX,
         );
         read.skip_publications = is_before;
-        read.skip_replies = is_before && hides_replies;
+        let (skips_removed, hides_replies) =
+            (runs != SkippedRuns::Publications, runs == SkippedRuns::Replies);
+        read.skip_removed = skips_removed && anchor != Seq(0);
+        read.skip_replies = hides_replies;
         let AnnotatedPage { page, annotations } = self.read_range(group, channel, read.into()).await?;
         timeline.with(|timeline| {
             timeline.page_annotated(
@@ -131,6 +155,14 @@ impl Client {
             if is_before {
                 let last = page.entries.last().map(|entry| entry.seq);
                 timeline.skip_run(hides_replies, page.epoch, last, anchor, page.head);
+            } else if skips_removed {
+                timeline.skip_run(
+                    hides_replies,
+                    page.epoch,
+                    Some(anchor),
+                    page.prev.next(),
+                    page.head,
+                );
             }
         });
         Ok(())

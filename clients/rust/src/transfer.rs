@@ -23,6 +23,7 @@ use tokio::time::timeout;
 
 use crate::client::Client;
 use crate::error::RequestError;
+use crate::files::FileUrls;
 use crate::outbox::upload::{STALL_TIMEOUT, TransferError, Upload, Uploader, new_file_id, stalled, upload};
 
 /// The size of one read from a file.
@@ -98,8 +99,28 @@ impl Client {
         mut progress: impl FnMut(u64, u64) + Send,
     ) -> Result<u64, TransferError> {
         let urls = self.file_urls(group, channel, position).await?;
+        urls.download(id, path, &mut progress).await
+    }
+
+    /// Like [`Self::download`], for a file of [`Self::report_files`].
+    pub async fn download_reported(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+        id: FileId,
+        path: &Path,
+        mut progress: impl FnMut(u64, u64) + Send,
+    ) -> Result<u64, TransferError> {
+        let urls = self.report_files(group, channel, position).await?;
+        urls.download(id, path, &mut progress).await
+    }
+}
+
+impl FileUrls {
+    async fn download(&self, id: FileId, path: &Path, progress: Progress<'_>) -> Result<u64, TransferError> {
         let unknown = || RequestError::refused(Code::TargetUnknown, "the message has no such file");
-        get(urls.get(id).ok_or_else(unknown)?, path, &mut progress).await
+        get(self.get(id).ok_or_else(unknown)?, path, progress).await
     }
 }
 

@@ -176,7 +176,8 @@ impl Class {
     pub fn of(method: &Method, route: &str) -> Self {
         match route {
             "/v1/groups/{group}/channels/{channel}/uploads/{id}"
-            | "/v1/groups/{group}/channels/{channel}/messages/{message}/files" => Self::Files,
+            | "/v1/groups/{group}/channels/{channel}/messages/{message}/files"
+            | "/v1/groups/{group}/channels/{channel}/messages/{message}/report/files" => Self::Files,
             "/v1/groups/{group}/search" => Self::Search,
             "/v1/groups/{group}/channels/{channel}/import" => Self::Import,
             "/v1/events" | "/v1/users/{user}/push/test" => Self::LongPoll,

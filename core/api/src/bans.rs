@@ -10,7 +10,6 @@ use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use throng_protocol::limits::DELETE_MESSAGES_S_MAX;
 use throng_protocol::rpc;
 
-use crate::access_requests::Actor;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Names, OptionalJson, Parameters, limit, non_null};
@@ -19,6 +18,7 @@ use crate::members::MembersAfter;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
 use crate::replies::FenceAck;
+use crate::sanctions::{Sanctioner, with_actor};
 use crate::user_numbers::{number_or_zero, numbers};
 use crate::{Api, now_ms};
 
@@ -32,13 +32,20 @@ pub struct NewBan {
     seconds: Option<u64>,
     /// Instead of `seconds`: the end in Unix milliseconds, within the next ten years.
     until_ms: Option<u64>,
-    /// Deletes the user's messages of this many past seconds in the group, in the background.
+    /// Removes what the user wrote in the group in this many past seconds, and their reactions and reports, in the background.
     #[cfg_attr(test, schema(maximum = 86_400))]
     delete_messages_seconds: Option<u32>,
     /// The acting member, who needs the permission `kick`, and `delete_messages` to delete messages; defaults to the app.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "non_null")]
     by: Option<UserId>,
+    /// The employee for whom the app acts, who need not be a user; at most 256 bytes. Needs cluster version 5.
+    staff: Option<String>,
+    /// The reason; at most 512 bytes. Needs cluster version 5.
+    reason: Option<String>,
+    /// Whether members can neither lift nor replace the ban. Needs cluster version 5.
+    #[serde(default)]
+    locked: bool,
 }
 
 /// The terms of the bans of a bulk removal. Without `seconds` and `until_ms` they are permanent.
@@ -48,35 +55,29 @@ pub struct NewBan {
 pub struct BanTerms {
     /// The duration from now, 1 to 315,360,000 (ten years).
     #[cfg_attr(test, schema(minimum = 1, maximum = 315_360_000, example = 3600))]
-    seconds: Option<u64>,
+    pub(crate) seconds: Option<u64>,
     /// Instead of `seconds`: the end in Unix milliseconds, within the next ten years.
-    until_ms: Option<u64>,
-    /// Deletes the users' messages of this many past seconds in the group, in the background.
+    pub(crate) until_ms: Option<u64>,
+    /// Removes what the users wrote in the group in this many past seconds, and their reactions and reports, in the background.
     #[cfg_attr(test, schema(maximum = 86_400))]
-    delete_messages_seconds: Option<u32>,
+    pub(crate) delete_messages_seconds: Option<u32>,
+    /// Whether members can neither lift nor replace the ban. Needs cluster version 5.
+    #[serde(default)]
+    pub(crate) locked: bool,
 }
 
-/// The actor who lifts a ban.
-#[derive(Debug, Deserialize)]
-#[cfg_attr(test, derive(utoipa::IntoParams))]
-#[serde(deny_unknown_fields)]
-#[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct UnbanQuery {
-    /// The acting member, who needs the permission `kick`; defaults to the app.
-    #[cfg_attr(test, param(value_type = Option<String>))]
-    by: Option<UserId>,
-}
-
-/// A ban that is in effect.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-pub struct Ban {
-    /// The banned user.
-    user: String,
-    /// The user number.
-    user_number: u64,
-    /// The end of the ban in Unix milliseconds; null if it is permanent.
-    until_ms: Option<u64>,
+with_actor! {
+    /// A ban that is in effect.
+    pub struct Ban {
+        /// The banned user.
+        user: String,
+        /// The user number.
+        user_number: u64,
+        /// The end of the ban in Unix milliseconds; null if it is permanent.
+        until_ms: Option<u64>,
+        /// Whether members can neither lift nor replace it.
+        locked: bool,
+    }
 }
 
 /// A page of bans.
@@ -104,13 +105,16 @@ impl From<BanInfo> for Ban {
             user: ban.user.to_string(),
             user_number: ban.number.0,
             until_ms: (ban.until_ms != 0).then_some(ban.until_ms),
+            locked: ban.is_locked,
+            ..Self::default()
         }
+        .with_actor(ban.attribution)
     }
 }
 
 impl BanTerms {
-    /// The request of the app with these terms, and without users. `parent` is the prefix of their fields in an error.
-    pub fn request(&self, parent: &str) -> Result<BanUsers, ApiError> {
+    /// The request of the app with these terms, and without users. An error has `parent` before their fields, and names the `sanction`.
+    pub fn request(&self, parent: &str, sanction: &str) -> Result<BanUsers, ApiError> {
         let invalid = |field: &str, text: &str| ApiError::invalid(format!("`{parent}{field}`: {text}"));
         let now_ms = now_ms();
         let until_ms = match (self.seconds, self.until_ms) {
@@ -119,13 +123,15 @@ impl BanTerms {
             (None, Some(end)) if now_ms < end && end <= now_ms + MUTE_SECONDS_MAX * 1_000 => end,
             (Some(_), None) => {
                 let text = format!(
-                    "a ban lasts 1 to {MUTE_SECONDS_MAX} seconds; omit the field for a permanent one"
+                    "a {sanction} lasts 1 to {MUTE_SECONDS_MAX} seconds; omit the field for a permanent one"
                 );
                 return Err(invalid("seconds", &text));
             }
             (None, Some(_)) => {
-                let text = "expected Unix milliseconds within the next ten years; omit the field for a permanent ban";
-                return Err(invalid("until_ms", text));
+                let text = format!(
+                    "expected Unix milliseconds within the next ten years; omit the field for a permanent {sanction}"
+                );
+                return Err(invalid("until_ms", &text));
             }
             (Some(_), Some(_)) => return Err(invalid("until_ms", "pass either this or `seconds`")),
         };
@@ -137,6 +143,7 @@ impl BanTerms {
         Ok(BanUsers {
             until_ms,
             delete_messages_s,
+            is_locked: self.locked,
             ..BanUsers::default()
         })
     }
@@ -167,7 +174,7 @@ pub async fn register(
     request_body = Option<NewBan>,
     responses(
         Committed,
-        (status = FORBIDDEN, description = "The member named in `by` may not ban the user, or the group is a direct chat"),
+        (status = FORBIDDEN, description = "The member named in `by` may not ban the user or replace a locked ban, or the group is a direct chat"),
         NoGroup,
     ),
 ))]
@@ -181,10 +188,18 @@ pub async fn ban_user(
         seconds: new.seconds,
         until_ms: new.until_ms,
         delete_messages_seconds: new.delete_messages_seconds,
+        locked: new.locked,
     };
-    let mut request = terms.request("")?;
-    let actor = Actor { by: new.by };
-    request.by = actor.number(&api, &app, &group).await?;
+    if new.locked && new.by.is_some() {
+        return Err(ApiError::invalid("only the app can lock a ban; omit `by`").with_fields(&["locked"]));
+    }
+    let mut request = terms.request("", "ban")?;
+    let actor = Sanctioner {
+        by: new.by,
+        staff: new.staff,
+        reason: new.reason,
+    };
+    (request.by, request.note) = actor.resolve(&api, &app, &group).await?;
     request.users = match number_or_zero(&api, &app, &user).await? {
         UserNumber(0) => register(&api, &app, &group, &request, vec![user]).await?,
         number => vec![(user, number)],
@@ -199,19 +214,20 @@ pub async fn ban_user(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/bans/{user}",
-    params(("user" = String, Path, description = "The user"), UnbanQuery),
-    responses((status = OK, description = "The user is not banned", body = UnbanResult), NoGroup),
+    params(("user" = String, Path, description = "The user"), Sanctioner),
+    responses((status = OK, description = "The user is not banned", body = UnbanResult),
+        (status = FORBIDDEN, description = "The member named in `by` lacks the permission `kick`, or the ban is locked"), NoGroup),
 ))]
 pub async fn unban_user(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
-    Parameters(UnbanQuery { by }): Parameters<UnbanQuery>,
+    Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<UnbanResult>, ApiError> {
-    let by = Actor { by }.number(&api, &app, &group).await?;
+    let (by, note) = actor.resolve(&api, &app, &group).await?;
     let number = number_or_zero(&api, &app, &user).await?;
     let existed = api
-        .call(rpc!(BanRequest::Unban { number, by }).of(&app, &group))
+        .call(rpc!(BanRequest::Unban { number, by, note }).of(&app, &group))
         .await?;
     Ok(Json(UnbanResult { existed }))
 }

@@ -18,7 +18,9 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
         "/v1/groups/{group}/members/{user}" | "/v1/groups/{group}/channels/{channel}/messages/{message}" => {
             method == Method::DELETE
         }
-        "/v1/groups/{group}/bans/{user}" => method == Method::PUT || method == Method::DELETE,
+        "/v1/groups/{group}/bans/{user}" | "/v1/users/{user}/suspension" => {
+            method == Method::PUT || method == Method::DELETE
+        }
         "/v1/groups/{group}/members/{user}/mute"
         | "/v1/groups/{group}/policy"
         | "/v1/groups/{group}/removals"

@@ -19,6 +19,7 @@ use crate::error::ApiError;
 use crate::fields;
 use crate::input::{Input, Names, OptionalJson, Parameters, non_null, pairs};
 use crate::message_options::MentionsJson;
+use crate::sanctions::Sanctioner;
 use crate::user_numbers::requester;
 use crate::{Api, now_ms};
 
@@ -50,6 +51,10 @@ pub struct RecallRequest {
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "non_null")]
     by: Option<UserId>,
+    /// The employee for whom the app acts, who need not be a user; at most 256 bytes. Needs cluster version 5.
+    staff: Option<String>,
+    /// The reason; at most 512 bytes. Needs cluster version 5.
+    reason: Option<String>,
 }
 
 /// Query parameters for deleting, pinning or unpinning a message, clearing a reaction or closing a report.
@@ -78,6 +83,9 @@ pub struct NewKeys {
     /// Keys to remove.
     #[serde(default)]
     remove: Vec<String>,
+    /// `true` locks the keys in `set`, so that no member can change or remove them; `false` unlocks them. By default they keep their
+    /// locks. Only for the app; needs cluster version 5.
+    lock: Option<bool>,
 }
 
 /// The ack of a change.
@@ -168,7 +176,7 @@ pub async fn modify_message(
         found: resolved.unwrap_or_default(),
     };
     let invalid = fields::of_change(&change.said, body_field);
-    let changed = self::change(&api, caller, target, &headers, new.by, change).await;
+    let changed = self::change(&api, caller, target, &headers, (member(new.by), None), change).await;
     changed.map_err(|error| error.with_fields(invalid))
 }
 
@@ -195,7 +203,20 @@ pub async fn recall_message(
     headers: HeaderMap,
     OptionalJson(new): OptionalJson<RecallRequest>,
 ) -> Result<Json<ChangeAck>, ApiError> {
-    change(&api, caller, target, &headers, new.by, Change::Recall.into()).await
+    let actor = Sanctioner {
+        by: new.by,
+        staff: new.staff,
+        reason: new.reason,
+    };
+    change(
+        &api,
+        caller,
+        target,
+        &headers,
+        (actor, None),
+        Change::Recall.into(),
+    )
+    .await
 }
 
 /// Delete a message for everyone
@@ -204,7 +225,7 @@ pub async fn recall_message(
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
     params(
         ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
-        DeleteQuery,
+        Sanctioner,
     ),
     responses(
         (status = OK, description = "The message was deleted", body = ChangeAck),
@@ -219,9 +240,17 @@ pub async fn delete_message(
     caller: Caller,
     Names(target): Names<Target>,
     headers: HeaderMap,
-    Parameters(query): Parameters<DeleteQuery>,
+    Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<ChangeAck>, ApiError> {
-    change(&api, caller, target, &headers, query.by, Change::Delete.into()).await
+    change(
+        &api,
+        caller,
+        target,
+        &headers,
+        (actor, None),
+        Change::Delete.into(),
+    )
+    .await
 }
 
 /// Set and remove key-value extensions of a message
@@ -234,7 +263,7 @@ pub async fn delete_message(
     request_body = NewKeys,
     responses(
         (status = OK, description = "The extensions were updated", body = ChangeAck),
-        (status = FORBIDDEN, description = "The member lacks permission or is muted"),
+        (status = FORBIDDEN, description = "The member lacks permission or is muted, or a key is protected"),
         (status = NOT_FOUND, description = "No such message, group, channel or member"),
         (status = CONFLICT, description = "The message would exceed 300 keys, the idempotency key was used for a different request, or the channel is archived"),
         (status = GONE, description = "The message was recalled or deleted"),
@@ -247,12 +276,24 @@ pub async fn expand_message(
     headers: HeaderMap,
     Input(new): Input<NewKeys>,
 ) -> Result<Json<ChangeAck>, ApiError> {
+    if new.lock.is_some() && (new.by.is_some() || new.set.is_empty()) {
+        let text = "only the app can lock or unlock keys, and only those that it sets in the same request";
+        return Err(ApiError::invalid(text).with_fields(&["lock"]));
+    }
     let extension_change = Change::Expand {
         set: new.set.into_iter().collect(),
         remove: new.remove,
     };
     let invalid = fields::of_change(&extension_change, &[]);
-    let changed = change(&api, caller, target, &headers, new.by, extension_change.into()).await;
+    let changed = change(
+        &api,
+        caller,
+        target,
+        &headers,
+        (member(new.by), new.lock),
+        extension_change.into(),
+    )
+    .await;
     changed.map_err(|error| error.with_fields(invalid))
 }
 
@@ -294,14 +335,23 @@ pub async fn read_expansion(
     }))
 }
 
+/// The actor of a change that is no sanction.
+pub fn member(by: Option<UserId>) -> Sanctioner {
+    Sanctioner {
+        by,
+        ..Sanctioner::default()
+    }
+}
+
 async fn change(
     api: &Api,
     caller: Caller,
     (group, channel, message): Target,
     headers: &HeaderMap,
-    by: Option<UserId>,
+    (actor, lock): (Sanctioner, Option<bool>),
     change: StoredChange,
 ) -> Result<Json<ChangeAck>, ApiError> {
+    let (note, by) = (actor.note()?, actor.by);
     let target = position("message", &message)?;
     change
         .said
@@ -318,6 +368,8 @@ async fn change(
         first_attempt_ms: now_ms(),
         target,
         change,
+        note,
+        lock,
     }))
     .to(info.shard);
     let changed = channel_lookup::call(api, &info, request).await?;

@@ -214,6 +214,7 @@ fn status(code: Code) -> StatusCode {
         | Code::UserGroupUnknown => StatusCode::NOT_FOUND,
         Code::Forbidden
         | Code::Muted
+        | Code::Suspended
         | Code::GroupLimit
         | Code::NotSupported
         | Code::Rejected

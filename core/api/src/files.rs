@@ -7,6 +7,7 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::files::FilesRequest;
 use throng_protocol::code::Code;
+use throng_protocol::ids::AppId;
 use throng_protocol::ids::{ChannelId, FileId, GroupId, UserId};
 use throng_protocol::model::{self, check_attachments, check_upload};
 use throng_protocol::rpc;
@@ -22,7 +23,7 @@ use crate::openapi::responses::{MessageGone, NoMessage};
 use crate::routes::{Routes, routes};
 use crate::user_numbers::requester;
 
-pub(crate) const ROUTES: Routes = routes!["attachments", prepare_upload, get_file_urls];
+pub(crate) const ROUTES: Routes = routes!["attachments", prepare_upload, get_file_urls, get_report_file_urls];
 
 /// A file of a message. `size` and `media_type` are those of its upload; the content is not inspected.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,7 +208,36 @@ async fn prepare_upload(
 async fn get_file_urls(
     State(api): State<Api>,
     Caller { app }: Caller,
-    Names((group, channel, message)): Names<(GroupId, ChannelId, String)>,
+    Names(target): Names<(GroupId, ChannelId, String)>,
+) -> Result<Json<FileUrls>, ApiError> {
+    file_urls(api, app, target, false).await
+}
+
+/// Get the download URLs of the files that a report keeps
+///
+/// It also works after the sender has recalled the message.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report/files",
+    responses(
+        (status = OK, description = "The URLs", body = FileUrls),
+        (status = FORBIDDEN, description = "The cluster has no store, or its version is below 5"),
+        (status = NOT_FOUND, description = "No such group or channel, or the message has no open report"),
+    ),
+))]
+async fn get_report_file_urls(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(target): Names<(GroupId, ChannelId, String)>,
+) -> Result<Json<FileUrls>, ApiError> {
+    file_urls(api, app, target, true).await
+}
+
+async fn file_urls(
+    api: Api,
+    app: AppId,
+    (group, channel, message): (GroupId, ChannelId, String),
+    reported: bool,
 ) -> Result<Json<FileUrls>, ApiError> {
     let position = position("message", &message)?;
     let by = requester(&api, &app, &group, None).await?;
@@ -217,6 +247,7 @@ async fn get_file_urls(
         channel: info.number,
         by,
         position,
+        reported,
     });
     let signed = channel_lookup::call(&api, &info, request).await?;
     let files = signed.urls.into_iter().map(|(id, url)| FileUrl {

@@ -142,3 +142,6 @@ pub const ROTATION_OVERLAP_S: u64 = 24 * 3_600;
 
 /// The longest overlap of two secrets.
 pub const ROTATION_OVERLAP_S_MAX: u64 = 30 * 24 * 3_600;
+
+/// The longest time for which reports keep their evidence, in seconds: a year. A larger value is probably in milliseconds.
+pub(crate) const EVIDENCE_SECONDS_MAX: u32 = 365 * 24 * 60 * 60;

@@ -10,11 +10,13 @@ use throng_protocol::rpc;
 
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::input::non_null;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::limits::MUTE_SECONDS_MAX;
 #[cfg(test)]
-use crate::openapi::responses::{Committed, NoGroup, NoMember};
+use crate::openapi::responses::{Committed, NoGroup, NoMember, NoPermission};
 use crate::replies::{FenceAck, call_fenced};
+use crate::sanctions::{Sanctioner, with_actor};
 use crate::user_numbers::{member_number, numbers};
 use crate::{Api, now_ms};
 
@@ -55,6 +57,14 @@ pub struct Member {
     muted_until_ms: Option<u64>,
     /// The member's roles, sorted by name.
     roles: Vec<String>,
+    /// The actor and the reason of a mute that is in effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mute: Option<MuteActor>,
+}
+
+with_actor! {
+    /// The actor and the reason of a mute.
+    struct MuteActor {}
 }
 
 impl Member {
@@ -65,6 +75,10 @@ impl Member {
             since: info.since,
             joined_at_ms: (info.joined_at_ms != 0).then_some(info.joined_at_ms),
             muted_until_ms: (info.muted_until > now_ms).then_some(info.muted_until),
+            mute: info
+                .muted_by
+                .filter(|_| info.muted_until > now_ms)
+                .map(|actor| MuteActor::default().with_actor(Some(*actor))),
             roles: info.roles.iter().map(RoleId::to_string).collect(),
         }
     }
@@ -102,6 +116,13 @@ pub struct MembersAfter {
 pub struct MembershipQuery {
     /// The membership's `since` from the member list. A later membership of the same user is not removed.
     since: Option<u64>,
+    /// The acting member, who needs the permission `kick`; defaults to the app.
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    by: Option<UserId>,
+    /// The employee for whom the app acts, who need not be a user; at most 256 bytes. Needs cluster version 5.
+    staff: Option<String>,
+    /// The reason; at most 512 bytes. Needs cluster version 5.
+    reason: Option<String>,
 }
 
 /// The duration of a mute.
@@ -112,6 +133,14 @@ pub struct Mute {
     /// Seconds from now, 1 to 315,360,000 (ten years).
     #[cfg_attr(test, schema(minimum = 1, maximum = 315_360_000, example = 3600))]
     seconds: u64,
+    /// The acting member, who needs the permission `mute`; defaults to the app.
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
+    #[serde(default, deserialize_with = "non_null")]
+    by: Option<UserId>,
+    /// The employee for whom the app acts, who need not be a user; at most 256 bytes. Needs cluster version 5.
+    staff: Option<String>,
+    /// The reason; at most 512 bytes. Needs cluster version 5.
+    reason: Option<String>,
 }
 
 /// Refuses a `users` field with more names than one request may have.
@@ -227,21 +256,30 @@ pub async fn get_member(
         delete,
         path = "/v1/groups/{group}/members/{user}",
         params(MembershipQuery),
-        responses(Committed, NoMember),
+        responses(Committed, NoPermission, NoMember),
     )
 )]
 pub async fn remove_member(
     State(api): State<Api>,
     caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
-    Parameters(membership): Parameters<MembershipQuery>,
+    Parameters(MembershipQuery {
+        since,
+        by,
+        staff,
+        reason,
+    }): Parameters<MembershipQuery>,
 ) -> Result<Json<FenceAck>, ApiError> {
+    let (by, note) = Sanctioner { by, staff, reason }
+        .resolve(&api, &caller.app, &group)
+        .await?;
     let number = member_number(&api, &caller.app, &group, &user).await?;
     let request = rpc!(FenceRequest::Kick {
         user,
         number,
-        by: None,
-        since: membership.since,
+        by,
+        since,
+        note,
     })
     .of(&caller.app, &group);
     Ok(Json(call_fenced(&api, request).await?))
@@ -252,7 +290,7 @@ pub async fn remove_member(
     put,
     path = "/v1/groups/{group}/members/{user}/mute",
     request_body = Mute,
-    responses(Committed, NoMember),
+    responses(Committed, NoPermission, NoMember),
 ))]
 pub async fn mute_member(
     State(api): State<Api>,
@@ -265,7 +303,12 @@ pub async fn mute_member(
         return Err(ApiError::invalid(text).with_fields(&["seconds"]));
     }
     let until_ms = now_ms() + mute.seconds * 1_000;
-    set_mute(&api, caller, group, user, until_ms).await
+    let actor = Sanctioner {
+        by: mute.by,
+        staff: mute.staff,
+        reason: mute.reason,
+    };
+    set_mute(&api, caller, (group, user), until_ms, actor).await
 }
 
 /// Unmute a member
@@ -274,30 +317,34 @@ pub async fn mute_member(
     utoipa::path(
         delete,
         path = "/v1/groups/{group}/members/{user}/mute",
-        responses(Committed, NoMember),
+        params(Sanctioner),
+        responses(Committed, NoPermission, NoMember),
     )
 )]
 pub async fn unmute_member(
     State(api): State<Api>,
     caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
+    Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<FenceAck>, ApiError> {
-    set_mute(&api, caller, group, user, 0).await
+    set_mute(&api, caller, (group, user), 0, actor).await
 }
 
 async fn set_mute(
     api: &Api,
     caller: Caller,
-    group: GroupId,
-    user: UserId,
+    (group, user): (GroupId, UserId),
     until_ms: u64,
+    actor: Sanctioner,
 ) -> Result<Json<FenceAck>, ApiError> {
+    let (by, note) = actor.resolve(api, &caller.app, &group).await?;
     let number = member_number(api, &caller.app, &group, &user).await?;
     let request = rpc!(FenceRequest::Mute {
         user,
         number,
         until_ms,
-        by: None,
+        by,
+        note,
     })
     .of(&caller.app, &group);
     Ok(Json(call_fenced(api, request).await?))

@@ -18,6 +18,7 @@ use crate::limits::UNIX_MS_MIN;
 use crate::members::check_user_count;
 #[cfg(test)]
 use crate::openapi::responses::NoGroup;
+use crate::sanctions::note;
 use crate::user_numbers::existing_users;
 
 /// Users to remove.
@@ -33,6 +34,10 @@ pub struct Removal {
     joined_after_ms: Option<u64>,
     /// Also bans the users. Without `joined_after_ms`, that includes those who are not members. Needs cluster version 4.
     ban: Option<BanTerms>,
+    /// The employee for whom the app acts, who need not be a user; at most 256 bytes. Needs cluster version 5.
+    staff: Option<String>,
+    /// The reason; at most 512 bytes. Needs cluster version 5.
+    reason: Option<String>,
 }
 
 /// The result of a bulk removal, with its propagation status.
@@ -80,14 +85,19 @@ pub async fn remove_members(
         );
         return Err(ApiError::invalid(text).with_fields(&["joined_after_ms"]));
     }
+    let note = note(removal.staff, removal.reason)?;
     let request = match removal.ban {
         None => rpc!(FenceRequest::Remove {
             members: existing(api, app, removal.users).await?,
             joined_after_ms,
+            note,
         })
         .of(app, &group),
         Some(terms) => {
-            let request = terms.request("ban.")?;
+            let request = BanUsers {
+                note,
+                ..terms.request("ban.", "ban")?
+            };
             let users = match joined_after_ms {
                 Some(_) => existing(api, app, removal.users).await?,
                 None => bans::register(api, app, &group, &request, removal.users).await?,

@@ -2,12 +2,15 @@
 
 use axum::Json;
 use axum::extract::State;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::Requester;
 use throng_protocol::cluster::reports::{
-    OpenReport, QueuePosition, ReportChange, ReportPage, ReportQueue, ReportsRequest,
+    Evidence, OpenReport, QueuePosition, ReportChange, ReportFilter, ReportPage, ReportQueue, ReportsRequest,
 };
+use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::REPORTS_LISTED_MAX;
 use throng_protocol::model::ReportReason;
@@ -16,20 +19,23 @@ use throng_protocol::rpc;
 
 use crate::Api;
 use crate::caller::Caller;
-use crate::changes::{DeleteQuery, message_id, position};
-use crate::channel_lookup::{self, channel_for_write};
+use crate::changes::{member, message_id, position};
+use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::error::ApiError;
+use crate::files::Attachment;
 use crate::input::{Names, OptionalJson, Parameters, limit, non_null};
 #[cfg(test)]
-use crate::openapi::responses::{NeedsVersion4, NoGroup};
+use crate::openapi::responses::{NeedsVersion4, NeedsVersion5, NoGroup};
 use crate::replies::extent;
 use crate::routes::{Routes, routes};
+use crate::sanctions::Sanctioner;
 use crate::user_numbers::requester;
 
 pub(crate) const ROUTES: Routes = routes![
     "reports",
     list_reports,
     list_group_reports,
+    get_report,
     report_message,
     close_report
 ];
@@ -75,6 +81,50 @@ struct MessageReport {
     reported_ms: u64,
     /// The first 20 reporters, in order.
     reporters: Vec<Reporter>,
+    /// The message as it was reported; null if the app keeps no copy, after its limit, and after the erasure of the sender.
+    evidence: Option<ReportEvidence>,
+}
+
+/// The copy of a message that its report keeps.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct ReportEvidence {
+    /// The reported versions of the body, oldest first; at most 10.
+    versions: Vec<ReportedVersion>,
+    /// The message's content type; empty for none.
+    content_type: String,
+    /// The message's files.
+    attachments: Vec<Attachment>,
+}
+
+/// A message's body at the time of a report.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct ReportedVersion {
+    /// When this version was first reported, in Unix milliseconds.
+    reported_ms: u64,
+    /// The body, if it is text.
+    text: Option<String>,
+    /// The body in base64.
+    body: String,
+    /// Whether only the start of the body was kept.
+    truncated: bool,
+}
+
+impl From<Evidence> for ReportEvidence {
+    fn from(evidence: Evidence) -> Self {
+        let versions = evidence.versions.iter().map(|version| ReportedVersion {
+            reported_ms: version.reported_ms,
+            text: str::from_utf8(&version.body).ok().map(str::to_owned),
+            body: STANDARD.encode(&version.body),
+            truncated: version.truncated,
+        });
+        Self {
+            versions: versions.collect(),
+            content_type: evidence.content_type,
+            attachments: evidence.attachments.iter().map(Attachment::from).collect(),
+        }
+    }
 }
 
 /// A reporter of a message.
@@ -108,6 +158,7 @@ impl From<OpenReport> for MessageReport {
             sender_number: report.sender.as_ref().map(|(_, number)| number.0),
             reported_ms: report.queued.ts.millis(),
             reporters: reporters.collect(),
+            evidence: (!report.evidence.versions.is_empty()).then(|| report.evidence.into()),
         }
     }
 }
@@ -122,7 +173,7 @@ struct Reports {
     next: Option<String>,
 }
 
-/// Pagination of reports.
+/// Pagination and filters of reports.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
@@ -130,9 +181,15 @@ struct Reports {
 struct ReportsAfter {
     /// The `next` of the previous page.
     after: Option<String>,
-    /// Page size; default 100.
+    /// Page size; default 100. A page with large evidence is shorter.
     #[cfg_attr(test, param(minimum = 1, maximum = 100))]
     limit: Option<u32>,
+    /// Only reports with one of these reasons, separated by commas. Needs cluster version 5.
+    #[cfg_attr(test, param(example = "spam"))]
+    reason: Option<String>,
+    /// Only reports of this user's messages. Needs cluster version 5.
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    sender: Option<UserId>,
 }
 
 type Target = (GroupId, ChannelId, String);
@@ -177,9 +234,36 @@ async fn list_group_reports(
     list(&api, &app, Some(&group), paging).await
 }
 
+/// Get the open report of a message
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report",
+    responses(
+        (status = OK, description = "The report", body = MessageReport),
+        (status = NOT_FOUND, description = "No such group or channel, or the message has no open report"),
+        NeedsVersion5,
+    ),
+))]
+async fn get_report(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel, message)): Names<Target>,
+) -> Result<Json<MessageReport>, ApiError> {
+    let position = position("message", &message)?;
+    let info = find_channel(&api, app.clone(), group.clone(), channel).await?;
+    let filter = ReportFilter {
+        message: Some((info.number, position)),
+        ..ReportFilter::default()
+    };
+    let queue = ReportQueue::Group(Requester::App { app, group });
+    let mut page = query_shard(&api, info.shard, (queue, filter), QueuePosition::default(), 1).await?;
+    let missing = || ApiError::new(Code::TargetUnknown, "the message has no open report");
+    Ok(Json(page.reports.pop().ok_or_else(missing)?.into()))
+}
+
 /// Report a message
 ///
-/// A member must be able to read it. Idempotent per reporter; only the first 20 reporters are recorded.
+/// A member must be able to read it. Idempotent per reporter, except that a report after an edit adds that version to the evidence.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report",
@@ -197,26 +281,27 @@ async fn report_message(
     Names(target): Names<Target>,
     OptionalJson(new): OptionalJson<NewReport>,
 ) -> Result<Json<ReportState>, ApiError> {
-    let Some(reason) = ReportReason::from_name(new.reason.as_deref().unwrap_or("other")) else {
+    let reason = reason_named(new.reason.as_deref().unwrap_or("other"))?;
+    change_report(&api, &app, target, member(new.by), ReportChange::Add(reason)).await
+}
+
+fn reason_named(name: &str) -> Result<ReportReason, ApiError> {
+    ReportReason::from_name(name).ok_or_else(|| {
         let names = Vec::from_iter(ReportReason::ALL.iter().map(|reason| reason.name()));
-        return Err(ApiError::invalid(format!(
-            "`reason`: expected one of {}",
-            names.join(", ")
-        )));
-    };
-    change_report(&api, &app, target, new.by, ReportChange::Add(reason)).await
+        ApiError::invalid(format!("`reason`: expected one of {}", names.join(", ")))
+    })
 }
 
 /// Close the report of a message
 ///
-/// A member needs the permission `delete_messages`, and must be able to read the message. In a direct chat only the app may. Idempotent.
+/// A member needs the permission `delete_messages`, and must be able to read the message, but not be its sender. In a direct chat only the app may. Idempotent.
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report",
-    params(DeleteQuery),
+    params(Sanctioner),
     responses(
         (status = OK, description = "The message has no open report", body = ReportState),
-        (status = FORBIDDEN, description = "The member lacks permission, or the cluster version is below 4"),
+        (status = FORBIDDEN, description = "The member lacks permission or has sent the message, or the cluster version is below 4"),
         (status = NOT_FOUND, description = "No such message, group, channel or member"),
     ),
 ))]
@@ -224,18 +309,19 @@ async fn close_report(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names(target): Names<Target>,
-    Parameters(query): Parameters<DeleteQuery>,
+    Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<ReportState>, ApiError> {
-    change_report(&api, &app, target, query.by, ReportChange::Close).await
+    change_report(&api, &app, target, actor, ReportChange::Close).await
 }
 
 async fn change_report(
     api: &Api,
     app: &AppId,
     (group, channel, message): Target,
-    member: Option<UserId>,
+    actor: Sanctioner,
     change: ReportChange,
 ) -> Result<Json<ReportState>, ApiError> {
+    let (note, member) = (actor.note()?, actor.by);
     let position = position("message", &message)?;
     let by = requester(api, app, &group, member.as_ref()).await?;
     let info = channel_for_write(api, app, &group, &channel, member.as_ref()).await?;
@@ -245,6 +331,7 @@ async fn change_report(
         position,
         by,
         change,
+        note,
     });
     let open = change != ReportChange::Close;
     channel_lookup::call(api, &info, request).await?;
@@ -264,6 +351,12 @@ async fn list(
             .ok_or_else(|| ApiError::invalid("`after`: expected the `next` of a page of this list"))?,
         None => QueuePosition::default(),
     };
+    let reasons = paging.reason.iter().flat_map(|names| names.split(','));
+    let filter = ReportFilter {
+        reasons: reasons.map(reason_named).collect::<Result<_, _>>()?,
+        sender: paging.sender,
+        message: None,
+    };
     let (queue, shards) = match group {
         Some(group) => {
             let (_, shards) = extent(api, app, group, None).await?;
@@ -279,7 +372,13 @@ async fn list(
     };
     let mut reads = Vec::new();
     for shard in shards {
-        reads.push(query_shard(api, shard, queue.clone(), after, limit));
+        reads.push(query_shard(
+            api,
+            shard,
+            (queue.clone(), filter.clone()),
+            after,
+            limit,
+        ));
     }
     let page = ReportPage::merge(try_join_all(reads).await?, limit as usize);
     Ok(Json(Reports {
@@ -291,7 +390,7 @@ async fn list(
 async fn query_shard(
     api: &Api,
     shard: ShardId,
-    queue: ReportQueue,
+    (queue, filter): (ReportQueue, ReportFilter),
     after: QueuePosition,
     limit: u32,
 ) -> Result<ReportPage, ApiError> {
@@ -300,6 +399,7 @@ async fn query_shard(
         queue,
         after,
         limit,
+        filter,
     });
     api.call(request).await
 }

@@ -71,22 +71,19 @@ impl From<RoleInfo> for Role {
 }
 
 fn names(permissions: Permissions) -> Vec<&'static str> {
-    let granted = Permissions::NAMES
-        .iter()
-        .filter(|(_, item)| permissions.has(*item));
-    granted.map(|(name, _)| *name).collect()
+    permissions.names().collect()
 }
 
 fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
     let mut permissions = Permissions::NONE;
     for name in names {
-        let existing = Permissions::NAMES.iter().find(|(existing, _)| existing == name);
+        let existing = Permissions::named().find(|(existing, _)| existing == name);
         let Some((_, item)) = existing else {
-            let all: Vec<&str> = Permissions::NAMES.iter().map(|(name, _)| *name).collect();
+            let all: Vec<&str> = Permissions::named().map(|(name, _)| name).collect();
             let text = format!("{name:?} is not a permission; expected one of {}", all.join(", "));
             return Err(ApiError::invalid(text).with_fields(&["permissions"]));
         };
-        permissions = permissions.with(*item);
+        permissions = permissions.with(item);
     }
     Ok(permissions)
 }
@@ -200,10 +197,7 @@ mod tests {
 
     #[test]
     fn permissions_are_named_and_an_unknown_name_is_refused() {
-        let all: Vec<String> = Permissions::NAMES
-            .iter()
-            .map(|(name, _)| (*name).to_owned())
-            .collect();
+        let all: Vec<String> = Permissions::named().map(|(name, _)| name.to_owned()).collect();
         assert_eq!(names(permissions(&all).unwrap()), all);
         assert_eq!(permissions(&[]).unwrap(), Permissions::NONE);
         assert!(permissions(&["fly".to_owned()]).is_err());

@@ -217,6 +217,7 @@ pub const ALL: &[Routes] = &[
     crate::receipts::ROUTES,
     crate::search::ROUTES,
     crate::reports::ROUTES,
+    crate::suspensions::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,
     routes!["api", openapi::read_document],

@@ -11,6 +11,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::events::Reader;
 use crate::input::{Input, clearable};
+use crate::limits::EVIDENCE_SECONDS_MAX;
 use crate::notifications::NotificationLevel;
 #[cfg(test)]
 use crate::openapi::responses::NeedsVersion3;
@@ -33,6 +34,8 @@ pub struct Settings {
     read_receipts: bool,
     /// Whether the app's messages are indexed and can be searched.
     search: bool,
+    /// How long a report keeps its copy of the message, in seconds; 0 keeps none.
+    report_evidence_seconds: u32,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -62,6 +65,11 @@ pub struct SettingsPatch {
     /// existing messages.
     #[serde(default, deserialize_with = "clearable")]
     search: Option<bool>,
+    /// How long a report keeps its copy of the message, in seconds; default 2,592,000 (30 days). 0 keeps none. It also applies to existing
+    /// copies. Needs cluster version 5.
+    #[cfg_attr(test, schema(maximum = 31_536_000))]
+    #[serde(default, deserialize_with = "clearable")]
+    report_evidence_seconds: Option<Option<u32>>,
 }
 
 /// Get the settings of the app
@@ -88,6 +96,14 @@ pub async fn update_settings(
     Caller { app }: Caller,
     Input(patch): Input<SettingsPatch>,
 ) -> Result<Json<Settings>, ApiError> {
+    if patch
+        .report_evidence_seconds
+        .flatten()
+        .is_some_and(|seconds| seconds > EVIDENCE_SECONDS_MAX)
+    {
+        let text = format!("at most {EVIDENCE_SECONDS_MAX} seconds (a year) are allowed");
+        return Err(ApiError::invalid(text).with_fields(&["report_evidence_seconds"]));
+    }
     let update = AppSettingsUpdate {
         clients_set_profiles: patch.clients_set_profiles,
         clients_set_titles: patch.clients_set_titles,
@@ -96,6 +112,7 @@ pub async fn update_settings(
         events: patch.events,
         read_receipts: patch.read_receipts,
         search: patch.search,
+        report_evidence_s: patch.report_evidence_seconds,
     };
     let reader = Reader::new(api.cluster.clone(), app.clone());
     let settings = settings(&api, rpc!(ProfileRequest::SetSettings { app, update })).await?;
@@ -115,5 +132,6 @@ async fn settings(api: &Api, request: Rpc<AppSettings>) -> Result<Json<Settings>
         events: settings.events,
         read_receipts: settings.read_receipts,
         search: settings.search,
+        report_evidence_seconds: settings.evidence_lifetime_s(),
     }))
 }

@@ -8,6 +8,7 @@ mod hooks;
 mod matcher;
 mod policies;
 mod slots;
+mod suspensions;
 mod verdicts;
 mod window;
 
@@ -24,9 +25,18 @@ use crate::cluster::Cluster;
 pub(crate) struct Moderation {
     pub policies: Policies,
     pub hooks: Arc<Hooks>,
+    pub suspensions: suspensions::Suspensions,
 }
 
-/// Until dropped: follows the stored policies.
+/// Until dropped: follows the stored policies and suspensions.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
-    cluster.moderation.policies.watch_changes(&cluster.shards).await;
+    let Moderation {
+        policies,
+        suspensions,
+        ..
+    } = &cluster.moderation;
+    tokio::join!(
+        policies.watch_changes(&cluster.shards),
+        suspensions.watch_changes(&cluster.shards)
+    );
 }

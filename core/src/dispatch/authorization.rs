@@ -12,10 +12,14 @@ use super::Context;
 use crate::dispatch::grant;
 use crate::refusal::refused;
 
-/// The claims that authorize a write: those of a member's verified grant, or the app's own.
+/// The claims that authorize a write: those of the verified grant of a member who is not suspended, or the app's own.
 pub(super) fn writer(ctx: &Context, actor: Requester, now_ms: u64) -> Result<GrantClaims, Refusal> {
     match actor {
-        Requester::Member(grant) => claims(ctx, &grant, now_ms),
+        Requester::Member(grant) => {
+            let claims = claims(ctx, &grant, now_ms)?;
+            super::suspensions::refuse_user(ctx, claims.number, now_ms)?;
+            Ok(claims)
+        }
         Requester::App { app, group } => app_claims(app, group, now_ms),
     }
 }

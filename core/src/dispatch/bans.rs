@@ -16,20 +16,30 @@ use crate::shard::replica::Replica;
 pub(super) async fn execute(ctx: &Context, group: GroupRef<'_>, request: BanRequest) -> ReplyResult {
     let replica = ctx.cluster.group_replica(group.app, group.group)?;
     replica.require_leader()?;
+    let feature = if request.needs_attribution() {
+        Feature::ATTRIBUTION
+    } else {
+        Feature::BANS
+    };
     // A cluster version never falls, so only a refusal needs the current state.
-    if upgrade::require(ctx, &replica, Feature::BANS).is_err() {
+    if upgrade::require(ctx, &replica, feature).is_err() {
         replica.linearize().await?;
-        upgrade::require(ctx, &replica, Feature::BANS)?;
+        upgrade::require(ctx, &replica, feature)?;
     }
     match request {
         BanRequest::Ban(request) => ban(ctx, &replica, group, request).await,
-        BanRequest::Unban { number, by: actor } => {
+        BanRequest::Unban {
+            number,
+            by: actor,
+            note,
+        } => {
             let command = BanCommand::Unban {
                 app: group.app.clone(),
                 group: group.group.clone(),
                 number,
                 by: actor,
                 proposed_ms: ctx.cluster.now_ms(),
+                note,
             };
             let reply::Unbanned(existed) = extract(commit(&replica, command).await?)?;
             Ok(BanReply::Lifted { existed }.into())

@@ -1,5 +1,6 @@
 //! Changes to existing messages, such as edits and deletions.
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{AppendChange, Change, PeerId, Reply, ReplyResult, response};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
@@ -9,7 +10,7 @@ use tokio::time::Instant;
 use super::authorization::writer;
 use super::blocks::submit;
 use super::message::{inboxes, redact_refusal};
-use super::{Context, slow_log};
+use super::{Context, slow_log, upgrade};
 use crate::refusal::refused;
 use crate::reply::extract;
 
@@ -23,6 +24,10 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         .said
         .check()
         .map_err(|error| refused(error.code(), error.to_string()))?;
+    if !append.note.is_empty() || append.lock.is_some() {
+        let feature = append.lock.map_or(Feature::ATTRIBUTION, |_| Feature::KEY_LOCKS);
+        upgrade::require(ctx, &replica, feature)?;
+    }
     let received = Instant::now();
     let now = ctx.cluster.now_ms();
     let claims = writer(ctx, append.by, now)?;
@@ -45,6 +50,8 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         proposed_ms: now,
         target: append.target,
         change,
+        note: (!append.note.is_empty()).then(|| Box::new(append.note)),
+        lock: append.lock,
     });
     let submission = submit(ctx, peer, &replica, command)?;
     let changed = slow_log::commit(ctx, &replica, submission, channel, received, now).await;

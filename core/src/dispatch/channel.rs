@@ -71,6 +71,11 @@ pub(super) async fn read(ctx: &Context, log: ShardChannel, request: ChannelReque
             limit,
             skip_replies,
         } => read_skipping(ctx, log, anchor, limit, skip_replies).await,
+        ChannelRequest::SkipRemoved {
+            anchor,
+            direction,
+            skip_replies,
+        } => super::removed_runs::skip(ctx, log, anchor, direction, skip_replies).await,
     }
 }
 

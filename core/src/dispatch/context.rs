@@ -40,6 +40,7 @@ pub(crate) struct Context {
     pub files: super::files::Files,
     pub slow_log: Recorder,
     pub searches: super::search::Admission,
+    pub removed_runs: super::removed_runs::KnownRuns,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
     /// The backups being gathered, which keep erasure jobs from finishing.
@@ -83,6 +84,16 @@ impl ShardEnv for Context {
         if replica.plane() == Plane::Message {
             let deleting = super::files::deletion::run(Arc::clone(self), Arc::clone(replica));
             tasks.push(Box::pin(deleting));
+            tasks.push(Box::pin(super::reports::expire_evidence(
+                Arc::clone(self),
+                Arc::clone(replica),
+            )));
+        }
+        if matches!(replica.plane(), Plane::Management | Plane::Message) {
+            tasks.push(Box::pin(super::suspensions::follow(
+                Arc::clone(self),
+                Arc::clone(replica),
+            )));
         }
         tasks
     }

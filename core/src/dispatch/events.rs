@@ -80,12 +80,16 @@ pub(super) fn without_newer_types(
     } = &mut *request
         && !filter.types.is_empty()
     {
+        let needed = filter.types.iter().map(|kind| kind.since()).min();
         filter
             .types
             .retain(|kind| kind.since() <= level.max(ClusterVersion::V3));
         // An empty list would select all types.
         if filter.types.is_empty() {
-            let text = "these event types need cluster version 4; upgrade all nodes, then run `throng ctl upgrade finish`";
+            let needed = needed.unwrap_or(ClusterVersion::NEWEST);
+            let text = format!(
+                "these event types need cluster version {needed}; upgrade all nodes, then run `throng ctl upgrade finish`"
+            );
             return Err(refused(Code::NotSupported, text));
         }
     }

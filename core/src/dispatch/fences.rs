@@ -131,6 +131,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             number,
             by: actor,
             since,
+            note,
         } => ManagementCommand::Kick {
             app,
             group,
@@ -139,22 +140,26 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             by: actor,
             since,
             proposed_ms,
+            note,
         },
         FenceRequest::Remove {
             members,
             joined_after_ms,
+            note,
         } => ManagementCommand::Remove(RemoveMembers {
             app,
             group,
             members,
             joined_after_ms,
             proposed_ms,
+            note,
         }),
         FenceRequest::Mute {
             user,
             number,
             until_ms,
             by: actor,
+            note,
         } => ManagementCommand::Mute {
             app,
             group,
@@ -163,6 +168,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             until_ms,
             by: actor,
             proposed_ms,
+            note,
         },
         FenceRequest::ArchiveChannel {
             channel,

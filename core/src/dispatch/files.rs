@@ -66,6 +66,14 @@ pub(super) async fn execute(ctx: &Context, request: FilesRequest) -> ReplyResult
             channel,
             by: actor,
             position,
+            reported: true,
+        } => FilesReply::Urls(report_urls(ctx, ShardChannel { shard, channel }, actor, position).await?),
+        FilesRequest::Urls {
+            shard,
+            channel,
+            by: actor,
+            position,
+            reported: false,
         } => FilesReply::Urls(urls(ctx, ShardChannel { shard, channel }, &actor, position).await?),
         FilesRequest::Verify { shard, after } => {
             let replica = led_replica(ctx, shard)?;
@@ -117,6 +125,22 @@ async fn urls(
     });
     let attachments = attachments.await?.map_err(denied)?;
     sign_downloads(ctx, log.shard, &attachments).await
+}
+
+async fn report_urls(
+    ctx: &Context,
+    log: ShardChannel,
+    actor: Requester,
+    position: Position,
+) -> Result<SignedUrls, Refusal> {
+    led_replica(ctx, log.shard)?;
+    ctx.cluster.counters().files.url_requests.inc();
+    let claims = writer(ctx, actor, ctx.cluster.now_ms())?;
+    // The query checks the claims.
+    let attachments = message::read(ctx, log, None, |view, _| {
+        throng_state::query::report_files(view, log.channel, position, &claims)
+    });
+    sign_downloads(ctx, log.shard, &attachments.await?.map_err(denied)?).await
 }
 
 pub(super) async fn sign_downloads(

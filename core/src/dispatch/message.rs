@@ -289,7 +289,10 @@ pub(super) async fn deliver(
         // `at_ms` advances the timestamps of this shard's logs. Cap it, so that a source with a fast clock cannot push them ahead.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);
     }
-    let queues_scan = matches!(delivery, Delivery::DeleteMessages(_));
+    let queues_scan = matches!(
+        delivery,
+        Delivery::DeleteMessages(_) | Delivery::DeleteMessagesBy(..)
+    );
     let command = match replica.plane() {
         Plane::Message => Command::Message(MessageCommand::Deliver {
             source,

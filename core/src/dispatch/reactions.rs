@@ -19,7 +19,7 @@ use throng_protocol::rate_limit::Kind;
 use throng_state::command::{Command, MessageCommand, ReactCommand};
 use throng_state::query::{self, ReactorsQuery};
 
-use super::authorization::writer;
+use super::authorization::{claims, writer};
 use super::message::{self, ShardChannel};
 use super::moderation::{self, blocked_word, names};
 use super::{Context, allowed_reactions, blocks, list_notifier, upgrade};
@@ -50,7 +50,11 @@ pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ReactionsReque
             let command = ReactCommand {
                 channel,
                 position,
-                claims: writer(ctx, actor.clone(), proposed_ms)?,
+                claims: match (&actor, action) {
+                    // The app removes a reaction as its user, who may be suspended.
+                    (Requester::Member(grant), ReactionAction::Remove) => claims(ctx, grant, proposed_ms)?,
+                    _ => writer(ctx, actor.clone(), proposed_ms)?,
+                },
                 proposed_ms,
                 reaction,
                 action,

@@ -113,6 +113,7 @@ pub(super) async fn start(
     });
     cluster.rate_limits.policies.load(&cluster.shards).await;
     cluster.moderation.policies.load(&cluster.shards).await;
+    cluster.moderation.suspensions.load(&cluster.shards);
     let node = CoreNode {
         ctx: Arc::new(dispatch_context(Arc::clone(&cluster), feeds)),
         cluster,
@@ -160,6 +161,7 @@ fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context 
         uploads: Default::default(),
         files: Default::default(),
         searches: Default::default(),
+        removed_runs: Default::default(),
         cluster,
         feeds,
         presence: Presence::default(),

@@ -1,10 +1,9 @@
-//! Drives the scans that delete the messages of banned users, on the leader of a message shard.
+//! Drives the scans that remove the writes of banned and suspended users, on the leader of a message shard.
 //!
-//! The scans are replicated state, so any later leader resumes them. Groups take turns, one bounded step each.
+//! The scans are replicated state, so any later leader resumes them. Groups and apps take turns, one bounded step each.
 
 use std::sync::Arc;
 
-use throng_protocol::ids::{AppId, GroupId};
 use throng_state::command::{BanOutcome, Command, MessageCommand};
 use throng_state::{Reply as StateReply, query};
 use tokio::time::{sleep, timeout};
@@ -24,21 +23,36 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 
 /// Returns only if the replica has failed.
 async fn run_as_leader(context: &ShardContext, replica: &Replica) {
-    let mut cursor = None;
+    let (mut group, mut app) = (None, None);
     loop {
-        let Ok(next) = replica.read(|view| query::next_message_scan(view, cursor.as_ref())) else {
-            return;
-        };
-        cursor = next;
-        if let Some(group) = cursor.clone() {
+        let next = replica.read(|view| {
+            Ok((
+                query::next_message_scan(view, group.as_ref())?,
+                query::next_app_scan(view, app.as_ref())?,
+            ))
+        });
+        let Ok(next) = next else { return };
+        (group, app) = next;
+        let proposed_ms = context.clock.now_ms();
+        let of_group = group.clone().map(|(app, group)| MessageCommand::ScanMessages {
+            app,
+            group,
+            proposed_ms,
+        });
+        let of_app = app
+            .clone()
+            .map(|app| MessageCommand::ScanApp { app, proposed_ms });
+        for command in of_group.into_iter().chain(of_app) {
             // A recovered shard appends no entry before its logs have their new epochs.
-            let is_committed = !replica.is_closed() && step(context, replica, group).await;
+            let is_committed = !replica.is_closed() && step(context, replica, command).await;
             sleep(if is_committed {
                 PURGE_STEP_INTERVAL
             } else {
                 BAN_SCAN_DELAY
             })
             .await;
+        }
+        if group.is_some() || app.is_some() {
             continue;
         }
         // The timeout finds a scan that an earlier leader has queued, and that was applied here only after the read.
@@ -49,13 +63,8 @@ async fn run_as_leader(context: &ShardContext, replica: &Replica) {
     }
 }
 
-/// Commits one step of a group's scan. Returns false on failure.
-async fn step(context: &ShardContext, replica: &Replica, (app, group): (AppId, GroupId)) -> bool {
-    let command = MessageCommand::ScanMessages {
-        app,
-        group,
-        proposed_ms: context.clock.now_ms(),
-    };
+/// Commits one step of a scan. Returns false on failure.
+async fn step(context: &ShardContext, replica: &Replica, command: MessageCommand) -> bool {
     match replica.propose(Command::Message(command)).await {
         Ok(StateReply::Bans(BanOutcome::Scanned { deleted })) => {
             context.counters.ban_scan_steps.inc();

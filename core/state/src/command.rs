@@ -23,6 +23,7 @@ pub(crate) mod recovery;
 mod reports;
 mod session;
 mod spec;
+mod suspensions;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,8 @@ pub use reactions::ReactCommand;
 pub use reports::ReportCommand;
 pub use session::{DraftCleanupStep, SessionCommand, UserRead};
 pub(crate) use spec::Events;
+#[doc(hidden)]
+pub use suspensions::{AnnounceSuspension, SuspensionCleanup};
 
 pub use crate::record::ClusterKey;
 #[doc(hidden)]

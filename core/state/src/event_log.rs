@@ -11,7 +11,7 @@ use crate::record::{
     ClosedLogRecord, EventRecord, EventReference, LogRecord, PinReference, ReactionReference, Record, Stream,
     corrupt, read,
 };
-use crate::tombstone::{TombstonedSubject, contains_user};
+use crate::tombstone::{TombstonedSubject, anonymize, anonymize_actor, contains_user};
 use crate::view::View;
 
 /// Keeps the names of an app's channels that are being deleted, if the app has references here. Events may be off by now.
@@ -46,7 +46,14 @@ pub(crate) fn retain_log_names(
     if !closed.is_empty() {
         // Reuse the last record's time, so that this record expires together with the last reference that can need the names.
         let references = vec![EventReference::Closed(closed)];
-        effects.put(keys::event(stream, index), &EventRecord { references, ..last });
+        effects.put(
+            keys::event(stream, index),
+            &EventRecord {
+                references,
+                attribution: None,
+                ..last
+            },
+        );
     }
     Ok(())
 }
@@ -58,33 +65,42 @@ pub(crate) fn scrub(
     subjects: &[TombstonedSubject<'_>],
 ) -> Result<Option<EventRecord>, ApplyError> {
     let mut record = EventRecord::decode(key, value)?;
-    let mut has_changed = false;
+    let mut has_changed = anonymize_actor(record.attribution.as_deref_mut(), subjects);
+    let mut is_about_subject = false;
     for reference in &mut record.references {
-        if let EventReference::Report(report) = reference
-            && let Some(by) = report.by.as_mut().filter(|by| contains_user(subjects, by.1))
-        {
-            *by = (erased_user(), UserNumber(0));
-            has_changed = true;
-        }
-        if let EventReference::Reaction(ReactionReference { by, .. })
-        | EventReference::Pin(PinReference { by, .. }) = reference
-            && let Some((user, number)) = by
-            && contains_user(subjects, *number)
-            && *user != erased_user()
-        {
-            *user = erased_user();
-            has_changed = true;
-        }
-        let EventReference::Members { members, .. } = reference else {
-            continue;
-        };
-        for (user, number) in members {
-            if contains_user(subjects, *number) && *user != erased_user() {
-                *user = erased_user();
-                has_changed = true;
+        match reference {
+            EventReference::Report(report) => {
+                if let Some(by) = report.by.as_mut().filter(|by| contains_user(subjects, by.1)) {
+                    *by = (erased_user(), UserNumber(0));
+                    has_changed = true;
+                }
             }
+            EventReference::Reaction(ReactionReference {
+                by: Some((user, number)),
+                ..
+            })
+            | EventReference::Pin(PinReference {
+                by: Some((user, number)),
+                ..
+            }) => {
+                has_changed |= anonymize(user, *number, subjects);
+            }
+            EventReference::Suspension { user, number, .. } => {
+                is_about_subject |= anonymize(user, *number, subjects)
+            }
+            EventReference::Members { members, .. } => {
+                for (user, number) in members {
+                    is_about_subject |= anonymize(user, *number, subjects);
+                }
+            }
+            _ => {}
         }
     }
+    // A reason is a text about the sanctioned user.
+    if let Some(attribution) = record.attribution.as_mut().filter(|_| is_about_subject) {
+        attribution.note.reason.clear();
+    }
+    has_changed |= is_about_subject;
     Ok(has_changed.then_some(record))
 }
 

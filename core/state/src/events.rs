@@ -12,17 +12,19 @@ pub(crate) mod webhook;
 use std::collections::BTreeMap;
 
 use throng_protocol::cluster::events::EventType;
+use throng_protocol::cluster::sanctions::Attribution;
 use throng_protocol::model::EntryKind;
 use throng_protocol::placement::Plane;
 
 pub use crate::record::Stream;
 
 use crate::codec::{self, Stored as _};
-use crate::command::{Cause, EventsCommand, MessageCommand, RecordEvents};
+use crate::command::{Cause, ChangeMessage, EventsCommand, MessageCommand, RecordEvents};
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::event_log::visit;
 use crate::limits::{EVENT_TRIM_BYTES_MAX, EVENT_TRIM_WRITES_MAX};
+use crate::message::reaction::{self, ReactionCause};
 use crate::message::{self, ApplyContext};
 use crate::outcome::Outcome;
 use crate::record::{
@@ -71,26 +73,8 @@ fn record(cx: &ApplyContext<'_>, plane: Plane, command: &RecordEvents, effects: 
     if let Cause::Management(cause) = &command.cause {
         crate::management::mute::refuse_muted(cx.view, cause, command.proposed_ms, effects)?;
     }
-    let captured = match (&command.cause, plane) {
-        (Cause::Management(cause), _) => management::of_command(cx.view, cause, effects.as_slice())?,
-        (Cause::Erase(step), Plane::Management) => management::of_erasure(cx.view, step, effects.as_slice())?,
-        (Cause::Erase(_), _) if cx.level.records_scrubbed_messages() => {
-            let mut captured = new_entries(cx.view, effects.as_slice())?;
-            add_scrubbed(cx.view, effects.as_slice(), &mut captured)?;
-            captured.extend(message::reaction::events(cx.view, None, effects.as_slice())?);
-            captured
-        }
-        (Cause::Message(MessageCommand::React(reaction)), _) => {
-            message::reaction::events(cx.view, Some(reaction), effects.as_slice())?
-        }
-        (Cause::Message(MessageCommand::Pin(pin)), _) if !effects.as_slice().is_empty() => {
-            vec![message::pin::event(cx.view, pin)?]
-        }
-        (Cause::Message(MessageCommand::Report(report)), _) if !effects.as_slice().is_empty() => {
-            vec![message::report::event(report)]
-        }
-        _ => new_entries(cx.view, effects.as_slice())?,
-    };
+    let captured = capture(cx, plane, &command.cause, effects.as_slice())?;
+    let attribution = attribution(cx.view, &command.cause)?.map(Box::new);
     let mut streams: BTreeMap<Stream, Vec<EventReference>> = BTreeMap::new();
     for (stream, reference) in captured {
         if command.streams.contains(&stream) {
@@ -100,9 +84,68 @@ fn record(cx: &ApplyContext<'_>, plane: Plane, command: &RecordEvents, effects: 
     for (stream, references) in streams {
         // Keep the times ascending, which a read that starts at a given time relies on. Fair queuing and clock skew reorder proposals.
         let at_ms = command.proposed_ms.max(last_ms(cx.view, stream)?);
-        effects.put(keys::event(stream, cx.index), &EventRecord { at_ms, references });
+        let attribution = attribution.clone();
+        effects.put(
+            keys::event(stream, cx.index),
+            &EventRecord {
+                at_ms,
+                references,
+                attribution,
+            },
+        );
     }
     Ok(reply)
+}
+
+/// The references of a command with these effects.
+fn capture(
+    cx: &ApplyContext<'_>,
+    plane: Plane,
+    cause: &Cause,
+    effects: &[Effect],
+) -> Result<CapturedEvents, ApplyError> {
+    Ok(match (cause, plane) {
+        (Cause::Management(cause), _) => management::of_command(cx.view, cause, effects)?,
+        (Cause::Erase(step), Plane::Management) => management::of_erasure(cx.view, step, effects)?,
+        (Cause::Erase(_), _) if cx.level.records_scrubbed_messages() => {
+            let mut captured = new_entries(cx.view, effects)?;
+            add_scrubbed(cx.view, effects, &mut captured)?;
+            captured.extend(reaction::events(cx.view, ReactionCause::Erasure, effects)?);
+            captured
+        }
+        (Cause::Message(MessageCommand::ScanMessages { .. } | MessageCommand::ScanApp { .. }), _)
+            if cx.level.cleans_up_raids() =>
+        {
+            let mut captured = new_entries(cx.view, effects)?;
+            captured.extend(message::report::withdrawal_events(cx.view, effects)?);
+            captured.extend(reaction::events(cx.view, ReactionCause::Cleanup, effects)?);
+            captured
+        }
+        (Cause::Message(MessageCommand::React(command)), _) => {
+            reaction::events(cx.view, ReactionCause::Command(command), effects)?
+        }
+        (Cause::Message(MessageCommand::Pin(pin)), _) if !effects.is_empty() => {
+            vec![message::pin::event(cx.view, pin)?]
+        }
+        (Cause::Message(MessageCommand::Report(report)), _) => {
+            Vec::from_iter(message::report::event(cx.view, report, effects)?)
+        }
+        _ => new_entries(cx.view, effects)?,
+    })
+}
+
+/// The attribution of a sanction. The events of messages name their actor anyway, so they get one only for a note.
+fn attribution(view: &dyn View, cause: &Cause) -> Result<Option<Attribution>, ApplyError> {
+    let note = match cause {
+        Cause::Management(command) => return crate::management::attribution::of_command(view, command),
+        Cause::Message(MessageCommand::Change(ChangeMessage { note: Some(note), .. })) => note,
+        Cause::Message(MessageCommand::Report(report)) => &report.note,
+        Cause::Message(_) | Cause::Erase(_) => return Ok(None),
+    };
+    Ok((!note.is_empty()).then(|| Attribution {
+        by: None,
+        note: note.clone(),
+    }))
 }
 
 /// The references of the entries that a command has appended. An append writes its entry and then announces the new head.

@@ -70,7 +70,7 @@ records! {
     ChannelRecord: V1 4, V2 5, V3 6;
     AccessHistoryRecord: V3 1;
     ChannelCounterRecord: V1 1;
-    LedgerRecord: V1 1;
+    LedgerRecord: V1 1, V5 2;
     RoleRecord: V1 1;
     MemberRolesRecord: V1 2, V2 3;
     UserGroupRecord: V1 1;
@@ -83,11 +83,11 @@ records! {
     AudienceRecord: V3 1;
     JournalRecord: V3 1;
     RetainedRecord: V1 1;
-    TailRecord: V1 4, V2 5;
+    TailRecord: V1 4, V2 5, V5 6;
     EntryRecord: V1 5, V3 6, V4 7;
-    ChangeStateRecord: V1 1, V2 2, V3 3, V4 4;
+    ChangeStateRecord: V1 1, V2 2, V3 3, V4 4, V5 5;
     BlockRecord: V1 1;
-    ExtensionRecord: V1 1;
+    ExtensionRecord: V1 1, V5 2;
     TouchedKeys: V1 1;
     QuotesRecord: V1 2;
     QuotedByRecord: V1 1;
@@ -108,11 +108,11 @@ records! {
     ClusterVersionRecord: V2 1;
     MembershipRecord: V2 1;
     MembershipsRecord: V2 1;
-    BanRecord: V4 1;
+    BanRecord: V4 1, V5 2;
     BanCountRecord: V4 1;
     BanExpiryRecord: V4 1;
-    MessageScanRecord: V4 1;
-    ScanTargetRecord: V4 1;
+    MessageScanRecord: V4 1, V5 2;
+    ScanTargetRecord: V4 1, V5 2;
     BlockedUserRecord: V3 1;
     ReadRecord: V2 1;
     ExceptionRecord: V2 1;
@@ -128,7 +128,7 @@ records! {
     DeviceRecord: V3 1;
     SignOutRecord: V3 1;
     TokenOwnerRecord: V3 1;
-    AppSettingsRecord: V3 1, V4 2;
+    AppSettingsRecord: V3 1, V4 2, V5 3;
     ProfileRecord: V3 1;
     DisplayInfoRecord: V3 1;
     ProfileChangeRecord: V3 1;
@@ -152,20 +152,24 @@ records! {
     InboxPurgedRecord: V3 1;
     InboxExpiryRecord: V3 1;
     InboxWatermarksRecord: V3 1;
-    EventRecord: V3 1;
+    EventRecord: V3 1, V5 2;
     EventsTrimmedRecord: V3 1;
     ClosedLogRecord: V3 1;
     WebhookRecord: V3 1;
     RecoveriesRecord: V4 1;
     RecoveryRecord: V4 1;
-    ReportRecord: V4 1;
+    ReportRecord: V4 1, V5 2;
     QueuedReportRecord: V4 1;
     AnnotationsRecord: V4 1;
-    ReactorRecord: V4 1;
+    ReactorRecord: V4 1, V5 2;
     IndexRecord: V4 1;
     ReplyRecord: V4 1;
     ThreadRecord: V4 1;
     FileRecord: V4 1;
+    EvidenceRecord: V5 1;
+    SuspensionRecord: V5 1;
+    SuspensionChangeRecord: V5 1;
+    SuspensionCursorRecord: V5 1;
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub mod recovery;
 pub mod reply;
 mod resync;
 mod session;
+mod suspension_cursor;
 #[doc(hidden)]
 pub mod testing;
 mod tombstone;

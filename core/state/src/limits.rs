@@ -378,3 +378,29 @@ pub const FILES_ADVANCED_MAX: usize = 256;
 
 /// The maximum number of a channel's messages with attachments that one retention pass removes: up to [`RETENTION_RECORDS_MAX`] files.
 pub(crate) const RETENTION_ATTACHED_MAX: usize = 50;
+
+/// The maximum number of reporters that a report records, so that a raid's cleanup can prove that only raiders made it. Further ones cost
+/// no write, so a crowd cannot flood the log.
+pub const RECORDED_REPORTERS_MAX: usize = 200;
+
+/// The maximum number of versions that one reporter adds to a report, so that a single account cannot use up all of them.
+pub const VERSIONS_PER_REPORTER_MAX: usize = 3;
+
+/// The bytes that a report keeps of a further version once its versions have the size of the largest body. With this bound, every report
+/// fits in a client's frame.
+pub const TRUNCATED_VERSION_BYTES: usize = 4 * 1024;
+
+/// The maximum number of versions that one command expires: at most 4 MiB to read.
+pub(crate) const EVIDENCE_EXPIRED_MAX: usize = 32;
+
+/// The maximum number of stored changes of one user's suspension. Older ones also leave the change log, unless they delete messages.
+pub const SUSPENSION_HISTORY_MAX: usize = 20;
+
+/// The maximum number of entries in one read of the change log of suspensions: about 50 KiB in a reply.
+pub(crate) const SUSPENSION_CHANGES_PAGE: usize = 2_000;
+
+/// The maximum number of entries that one read examines to find the end of a run of removed messages: about a millisecond.
+pub const REMOVED_RUN_SCAN_MAX: usize = 512;
+
+/// The distance from the far end of a skipped run within which a page keeps a placeholder, so that a view can show the run.
+pub(crate) const PLACEHOLDER_DISTANCE_MAX: u64 = 20;

@@ -4,6 +4,7 @@
 
 pub(crate) mod access;
 pub(crate) mod access_history;
+pub(crate) mod attribution;
 pub(crate) mod ban;
 mod capped;
 mod channel;
@@ -43,7 +44,7 @@ use crate::outcome::Outcome;
 use crate::record::{PendingPurge, Record as _};
 use crate::reply::Reply;
 use crate::view::View;
-use crate::{cluster_version, outbox, purge};
+use crate::{cluster_version, outbox, purge, suspension_cursor};
 use fence::Target;
 use role::RolesContext;
 
@@ -115,6 +116,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             by,
             since,
             proposed_ms,
+            ..
         } => {
             let target = Target::new(app, group, user, *number);
             kick::kick(view, &target, *by, *since, *proposed_ms, effects)
@@ -127,9 +129,10 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             until_ms,
             by,
             proposed_ms,
+            note,
         } => {
             let target = Target::new(app, group, user, *number);
-            mute::mute(view, &target, *until_ms, *by, *proposed_ms, effects)
+            mute::mute(view, &target, *until_ms, (*by, note), *proposed_ms, effects)
         }
         Command::ArchiveChannel {
             app,
@@ -178,6 +181,10 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         }
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Bans(command) => ban::apply(view, command, effects),
+        Command::AnnounceSuspension(announce) => {
+            suspension_cursor::advance(view, announce.change.position, effects)?;
+            Ok(Reply::Done)
+        }
         Command::Push(command) => push::apply(view, command, effects),
         Command::Capped(command) => capped::apply(view, command, effects),
         Command::Purge => purge_step(view, effects),

@@ -10,6 +10,8 @@ pub(crate) mod changes;
 pub(crate) mod dedupe;
 mod deliver;
 pub(crate) mod erase;
+pub(crate) mod evidence;
+mod extension;
 pub(crate) mod fence;
 pub(crate) mod fence_order;
 pub mod files;
@@ -46,6 +48,7 @@ pub(crate) mod versions;
 use throng_protocol::ids::GroupRef;
 use throng_protocol::model::ClusterVersion;
 
+use self::ban_scan::Scope;
 use crate::command::MessageCommand;
 use crate::effect::Effects;
 use crate::limits::Bounds;
@@ -76,7 +79,7 @@ pub(crate) fn apply(cx: &ApplyContext<'_>, command: &MessageCommand, effects: &m
         } => deliver::deliver(cx, *source, *number, delivery, effects),
         MessageCommand::Append(message) => append::append(cx, message, effects),
         MessageCommand::Change(change) => change::change(cx, change, effects),
-        MessageCommand::Report(command) => report::apply(cx.view, command, effects),
+        MessageCommand::Report(command) => report::apply(cx.view, cx.index, command, effects),
         MessageCommand::React(command) => {
             let reaction::ReactionForecast { state, changed, .. } =
                 reaction::react(cx.view, cx.index, command, effects)?;
@@ -96,7 +99,16 @@ pub(crate) fn apply(cx: &ApplyContext<'_>, command: &MessageCommand, effects: &m
             app,
             group,
             proposed_ms,
-        } => ban_scan::step(cx, GroupRef { app, group }, *proposed_ms, effects),
+        } => ban_scan::step(cx, Scope::Group(GroupRef { app, group }), *proposed_ms, effects),
+        MessageCommand::ScanApp { app, proposed_ms } => {
+            ban_scan::step(cx, Scope::App(app), *proposed_ms, effects)
+        }
+        MessageCommand::QueueCleanup(cleanup) => ban_scan::enqueue_suspension(cx, cleanup, effects),
+        MessageCommand::ExpireEvidence {
+            app,
+            before_ms,
+            proposed_ms,
+        } => report::expire_evidence(cx.view, app, *before_ms, *proposed_ms, effects),
         MessageCommand::OutboxAcked { target, through } => {
             outbox::acknowledge(cx.view, *target, *through, effects)
         }

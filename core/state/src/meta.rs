@@ -15,6 +15,7 @@ pub(crate) mod query;
 mod rate_limits;
 pub(crate) mod recovery;
 mod settings;
+pub(crate) mod suspensions;
 
 use crate::command::MetaCommand;
 use crate::effect::Effects;
@@ -42,6 +43,7 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
         MetaCommand::ChangeModeration { app, change } => {
             moderation::change(view, index, app, change, effects)
         }
+        MetaCommand::Suspend { update, proposed_ms } => suspensions::set(view, update, *proposed_ms, effects),
         MetaCommand::ChangePush { app, change } => push::change(view, app, change, effects),
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),

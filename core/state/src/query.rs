@@ -29,7 +29,11 @@ mod reads;
 #[doc(hidden)]
 pub mod receipts;
 mod references;
+#[doc(hidden)]
+pub mod removed_runs;
 mod reports;
+#[doc(hidden)]
+pub mod suspensions;
 mod threads;
 mod unread;
 
@@ -56,7 +60,7 @@ pub use crate::management::query::{
 };
 pub use crate::message::append::Forecast;
 #[doc(hidden)]
-pub use crate::message::ban_scan::next_message_scan;
+pub use crate::message::ban_scan::{next_app_scan, next_message_scan};
 pub use crate::message::changes::ChangesQuery;
 pub use crate::message::page::PageQuery;
 #[doc(hidden)]
@@ -116,7 +120,7 @@ pub use reactions::{
 };
 pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
-pub use reports::{changes_report, reports};
+pub use reports::{ReportQuery, changes_report, oldest_evidence, report_files, reports};
 #[doc(hidden)]
 pub use threads::{IndexQuery, added_mentions, forecast_pin, indexed, reply_recipients, skip_replies};
 pub use unread::{has_changed, unread};

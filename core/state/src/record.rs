@@ -25,9 +25,12 @@ mod recovery;
 mod reports;
 mod roster;
 mod session;
+mod suspensions;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::reports::Stamp;
+use throng_protocol::cluster::sanctions::{Attribution, Note};
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, PrincipalId, RoleId, Seq,
@@ -62,6 +65,8 @@ pub use recovery::*;
 pub use reports::*;
 pub use roster::*;
 pub use session::*;
+#[doc(hidden)]
+pub use suspensions::*;
 
 use self::delivery::Delivery;
 use crate::codec::{self, Stored};

@@ -1,6 +1,7 @@
 //! The tombstones of [erased](crate::erasure) users, which every plane checks.
 
 use throng_protocol::cluster::erased_user;
+use throng_protocol::cluster::sanctions::Attribution;
 use throng_protocol::ids::{UserId, UserNumber};
 
 use crate::error::ApplyError;
@@ -31,4 +32,26 @@ pub(crate) fn redact_erased(view: &dyn View, user: UserId, number: UserNumber) -
     } else {
         user
     })
+}
+
+/// Replaces the name of a sanction's actor if that is one of the subjects. Returns whether it did.
+pub(crate) fn anonymize_actor(
+    attribution: Option<&mut Attribution>,
+    subjects: &[TombstonedSubject<'_>],
+) -> bool {
+    let actor = attribution.and_then(|attribution| attribution.by.as_mut());
+    actor.is_some_and(|(user, number)| anonymize(user, *number, subjects))
+}
+
+/// Replaces a user's name if that is one of the subjects. Returns whether it has changed.
+pub(crate) fn anonymize(user: &mut UserId, number: UserNumber, subjects: &[TombstonedSubject<'_>]) -> bool {
+    contains_user(subjects, number) && std::mem::replace(user, erased_user()) != *user
+}
+
+/// [`redact_erased`] for the actor of a sanction.
+pub(crate) fn redact_actor(view: &dyn View, attribution: Option<&mut Attribution>) -> Result<(), ApplyError> {
+    if let Some((user, number)) = attribution.and_then(|attribution| attribution.by.as_mut()) {
+        *user = redact_erased(view, user.clone(), *number)?;
+    }
+    Ok(())
 }

@@ -72,6 +72,7 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     let removal = FenceRequest::Remove {
         members: Vec::new(),
         joined_after_ms: None,
+        note: Default::default(),
     };
     let removal = removal.for_group(&app(), &group("town"));
     assert_eq!(admin.ask(&removal).await, Err(Code::NotSupported));

@@ -45,4 +45,5 @@ mod slow_motion;
 mod stale;
 mod starting;
 mod support;
+mod suspensions;
 mod typing;

@@ -56,6 +56,7 @@ async fn a_raid_is_removed_in_batches_beside_the_kick_of_another_group() {
             let request = FenceRequest::Remove {
                 members: members.to_vec(),
                 joined_after_ms: None,
+                note: Default::default(),
             };
             let request = request.for_group(&app(), &group("town"));
             assert_eq!(edge.ask(&request).await, Err(Code::Forbidden));
@@ -67,6 +68,7 @@ async fn a_raid_is_removed_in_batches_beside_the_kick_of_another_group() {
         number,
         by: None,
         since: None,
+        note: Default::default(),
     }
     .for_group(&app(), &group(&village));
     let kick = async {

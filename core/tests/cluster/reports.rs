@@ -1,14 +1,17 @@
-//! Reports at a shard's leader: proposals, rate limits, metrics and the cluster version.
+//! Reports at a shard's leader: proposals, rate limits, metrics, the expiry of evidence and the cluster version.
 
-use throng_protocol::cluster::reports::{ReportChange, ReportsRequest};
-use throng_protocol::cluster::{ChannelInfo, Grant, Reply, Request, Requester};
+use throng_protocol::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
+use throng_protocol::cluster::{
+    AppSettingsUpdate, ChannelInfo, Grant, ProfileRequest, Reply, Request, Requester,
+};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::model::{ClusterVersion, ReportReason};
 use throng_protocol::rate_limit::{Kind, Scope, Target};
+use throng_protocol::rpc;
 
 use crate::rate_limits::town::{Town, burst, limit_of};
-use crate::support::TestCluster;
+use crate::support::{TestCluster, app, until_async};
 
 const SPAM: ReportChange = ReportChange::Add(ReportReason::Spam);
 
@@ -20,6 +23,7 @@ fn request(info: &ChannelInfo, grant: &Grant, seq: u64, change: ReportChange) ->
         position: Position { epoch, seq },
         by: Requester::Member(grant.clone()),
         change,
+        note: Default::default(),
     })
 }
 
@@ -56,4 +60,40 @@ async fn reports_are_not_supported_below_cluster_version_4() {
         edge.ask(&request(&hall, &ann, 1, SPAM)).await,
         Err(Code::NotSupported)
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_leader_removes_evidence_at_a_lowered_limit_and_keeps_the_report() {
+    let cluster = TestCluster::start_at(ClusterVersion::NEWEST).await;
+    let town = Town::create(&cluster, "town").await;
+    town.edge
+        .append_numbered(&town.hall, &town.ann.grant, 1..=1)
+        .await;
+    town.edge
+        .ask(&request(&town.hall, &town.bob.grant, 1, SPAM))
+        .await
+        .unwrap();
+    let versions = async || {
+        let read = rpc!(ReportsRequest::Read {
+            shard: town.hall.shard,
+            queue: ReportQueue::App(app()),
+            after: Default::default(),
+            limit: 1,
+            filter: Default::default(),
+        });
+        town.admin.call(read).await.unwrap().reports[0]
+            .evidence
+            .versions
+            .len()
+    };
+    assert_eq!(versions().await, 1);
+    let update = AppSettingsUpdate {
+        report_evidence_s: Some(Some(1)),
+        ..AppSettingsUpdate::default()
+    };
+    town.admin
+        .call(rpc!(ProfileRequest::SetSettings { app: app(), update }))
+        .await
+        .unwrap();
+    until_async("the evidence has expired", async || versions().await == 0).await;
 }

@@ -99,6 +99,7 @@ impl FileUrls {
                 channel: info.number,
                 by: Requester::Member(grant.clone()),
                 position,
+                reported: false
             });
             async move {
                 let at = Instant::now();

@@ -8,6 +8,7 @@ use throng_protocol::rpc;
 use tokio::time::{Instant, sleep_until};
 
 use super::LiveState;
+use super::lists::Revocation;
 use crate::cache::Caches;
 use crate::clock::Clock;
 use crate::limits::{ERASURE_POLL, ERASURE_REPEAT};
@@ -52,7 +53,8 @@ pub(crate) async fn poll_erasures(clock: Clock, upstream: &Upstream, caches: &Ca
         if !recent.is_empty() {
             let users: BTreeSet<UserNumber> = recent.keys().copied().collect();
             caches.directory.evict_users(&users);
-            live.presence.end_sessions(&Vec::from_iter(users));
+            live.presence
+                .end_sessions(&Vec::from_iter(users), Revocation::Erased);
             recent.retain(|_, received_at| received_at.elapsed() < ERASURE_REPEAT);
         }
         sleep_until(upstream.next_poll(ERASURE_POLL)).await;

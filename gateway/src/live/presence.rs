@@ -105,11 +105,11 @@ impl Presence {
         self.for_user(identity)?.signed_out_ms(identity.number)
     }
 
-    /// Closes the sessions of erased users.
-    pub fn end_sessions(&self, erased: &[UserNumber]) {
+    /// Closes the sessions of some users.
+    pub fn end_sessions(&self, users: &[UserNumber], revocation: Revocation) {
         self.online()
             .iter()
-            .for_each(|online| online.end_sessions(erased));
+            .for_each(|online| online.end_sessions(users, revocation));
     }
 
     /// Closes the sessions of the users whose numbers a recovered directory shard may have lost. Their clients log in again.

@@ -66,6 +66,9 @@ pub(super) fn start_for_state(
     start(|s| s.live.channels.enforce_budget().boxed());
     start(|s| s.live.profiles.run().boxed());
     start(|s| erasures::poll_erasures(s.process.clock, &s.upstream, &s.caches, &s.live).boxed());
+    start(|s| {
+        crate::live::suspensions::poll_suspensions(s.process.clock, &s.upstream, &s.caches, &s.live).boxed()
+    });
 }
 
 /// The task is boxed, so that tokio's task machinery is compiled once instead of once per task.

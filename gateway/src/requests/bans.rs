@@ -1,6 +1,7 @@
 //! Handlers for banning, unbanning and listing bans. The group's management shard authorizes and executes them.
 
 use throng_protocol::cluster::bans::{BanRequest, BanUsers};
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{GroupRequest, Rpc};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserNumber};
@@ -34,6 +35,7 @@ impl Requests {
                 until_ms => self.to_core_clock(until_ms).max(1),
             },
             delete_messages_s: ban.delete_messages_s,
+            note: Note::with_reason(ban.reason),
             ..BanUsers::default()
         };
         let mut number = self.target(group, &ban.user, deadline).await?;
@@ -67,6 +69,7 @@ impl Requests {
         let unban = rpc!(BanRequest::Unban {
             number: self.target(&group, &user, deadline).await?,
             by: Some(self.member.identity.number),
+            note: Note::default()
         });
         self.call_bans(&group, unban, deadline).await?;
         Ok(done(request))
@@ -86,12 +89,19 @@ impl Requests {
             by: Some(self.member.identity.number),
         });
         let page = self.call_bans(&group, list, Deadline::start()).await?;
-        let bans = page.bans.into_iter().map(|ban| BannedUser {
-            user: ban.user,
-            until_ms: match ban.until_ms {
-                0 => 0,
-                until_ms => self.to_client_clock(until_ms),
-            },
+        let bans = page.bans.into_iter().map(|ban| {
+            // Members do not learn the names of the app's employees.
+            let attribution = ban.attribution.unwrap_or_default();
+            BannedUser {
+                user: ban.user,
+                until_ms: match ban.until_ms {
+                    0 => 0,
+                    until_ms => self.to_client_clock(until_ms),
+                },
+                by: attribution.by.map(|(user, _)| user),
+                reason: attribution.note.reason,
+                locked: ban.is_locked,
+            }
         });
         let bans = bans.collect();
         let next = page.next.unwrap_or_default().0;

@@ -1,6 +1,7 @@
 //! Handlers for changes to messages: edits, recalls, deletions and key-value extensions.
 
 use throng_fanout::empty_message;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{
     AppendChange, ChannelInfo, ChannelRequest, Direction, Hole, Requester, ShardRequest, response,
 };
@@ -51,6 +52,8 @@ impl Requests {
                         said: change.change.clone(),
                         found: resolved.clone(),
                     },
+                    lock: None,
+                    note: Note::default(),
                 };
                 let shard = info.shard;
                 rpc!(ShardRequest::Change(change)).to(shard)

@@ -45,8 +45,35 @@ impl Requests {
         Ok(Message::from(upload).into())
     }
 
+    /// The shard authorizes each such request, and no other reader shares its URLs.
+    async fn read_report_files(&self, read: ReadFiles) -> Result<Response, Rejection> {
+        let call = self.call(&read.group, &read.channel, |info, grant| {
+            rpc!(FilesRequest::Urls {
+                shard: info.shard,
+                channel: info.number,
+                by: Requester::Member(grant),
+                position: read.position,
+                reported: true,
+            })
+        });
+        let (_, signed) = call.await.map_err(|error| error.requiring(Feature::EVIDENCE))?;
+        Ok(Message::from(Files {
+            request: read.request,
+            files: signed
+                .urls
+                .into_iter()
+                .map(|(id, url)| FileUrl { id, url })
+                .collect(),
+            expires_in_ms: signed.expires_in_ms,
+        })
+        .into())
+    }
+
     /// Concurrent readers share each of the three requests to the core: for their access, for the message, and for its URLs.
     async fn read_files(&self, read: ReadFiles) -> Result<Response, Rejection> {
+        if read.reported {
+            return self.read_report_files(read).await;
+        }
         let deadline = Deadline::start();
         let context = &self.context;
         let (mut granted, info) = self

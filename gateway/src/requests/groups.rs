@@ -1,7 +1,8 @@
 //! Handlers for creating groups and channels, joining, leaving, kicking and muting. The management shard
 //! executes them.
 
-use throng_protocol::cluster::{ClusterDecodeError, FenceRequest, GroupRequest, Permissions, Rpc, response};
+use throng_protocol::cluster::sanctions::Note;
+use throng_protocol::cluster::{ClusterDecodeError, FenceRequest, GroupRequest, Rpc, response};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId, UserNumber};
 use throng_protocol::message::{
@@ -100,7 +101,12 @@ impl Requests {
     }
 
     pub(super) async fn kick(&self, kick: Kick) -> Result<Response, Rejection> {
-        let Kick { request, group, user } = kick;
+        let Kick {
+            request,
+            group,
+            user,
+            reason,
+        } = kick;
         let deadline = Deadline::fence();
         let number = self.target(&group, &user, deadline).await?;
         let identity = &self.member.identity;
@@ -109,6 +115,7 @@ impl Requests {
             number,
             by: Some(identity.number),
             since: None,
+            note: Note::with_reason(reason),
         })
         .of(&identity.app, &group);
         self.fence(request, &group, number, &command, deadline).await
@@ -120,6 +127,7 @@ impl Requests {
             group,
             user,
             until_ms,
+            reason,
         } = mute;
         let deadline = Deadline::fence();
         let number = self.target(&group, &user, deadline).await?;
@@ -132,6 +140,7 @@ impl Requests {
                 _ => self.to_core_clock(until_ms),
             },
             by: Some(identity.number),
+            note: Note::with_reason(reason),
         })
         .of(&identity.app, &group);
         self.fence(request, &group, number, &command, deadline).await
@@ -191,12 +200,9 @@ impl Requests {
         let malformed = |error: ClusterDecodeError| Rejection::new(Code::Internal, error.to_string());
         let claims = granted.grant.read().map_err(malformed)?;
         let is_muted = claims.muted_until > self.core_now_ms();
-        let named = Permissions::NAMES
-            .iter()
-            .filter(|(_, flag)| claims.permissions.has(*flag));
         let rights = Rights {
             request: read.request,
-            permissions: named.map(|(name, _)| (*name).to_owned()).collect(),
+            permissions: claims.permissions.names().map(str::to_owned).collect(),
             roles: claims.roles.into_iter().map(|role| role.name).collect(),
             muted_until_ms: if is_muted {
                 self.to_client_clock(claims.muted_until)

@@ -4,6 +4,7 @@ use throng_protocol::cluster::{Anchor, ChannelInfo, ChannelRequest, Direction, E
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Seq, Ts};
 use throng_protocol::limits::PAGE_ENTRIES_DEFAULT;
 use throng_protocol::message::{History, Sync};
+use throng_protocol::model::EntryKind;
 use throng_protocol::rpc;
 
 use super::{Requests, Response, handlers};
@@ -35,15 +36,14 @@ impl Requests {
             (_, anchor, Ts(0)) => Anchor::Seq(anchor),
             (_, _, ts) => Anchor::Ts(ts),
         };
-        let skip = (history.skip_publications && direction == Direction::Before).then_some(&history);
         let group = &history.group;
         let name = &history.channel;
-        let read = self.read(group, name, anchor, direction, history.limit, skip);
+        let read = self.read(group, name, anchor, direction, history.limit, Some(&history));
         let (channel, page) = read.await?;
         Ok(self.page_response(history.request, channel, page, direction))
     }
 
-    /// Reads a page of a channel with the user's grant. It skips the publications and replies that the request `skip` leaves out.
+    /// Reads a page of a channel with the user's grant. It skips the entries that the request `skip` leaves out.
     async fn read(
         &self,
         group: &GroupId,
@@ -63,21 +63,8 @@ impl Requests {
             grant: None,
         };
         let page = self.page(&info, query.clone(), &mut granted, deadline).await?;
-        // A withheld entry does not show its kind, and a recalled reply has lost its root.
-        let may_skip = |last: &Entry| {
-            let is_uncounted = last
-                .qualities
-                .as_ref()
-                .is_some_and(|stored| stored.said.uncounted);
-            let may_be_reply = is_uncounted && skip.is_some_and(|skip| skip.skip_replies);
-            last.is_publication() || last.hole == Hole::Targeted || may_be_reply
-        };
         if let Some(skip) = skip
-            && page
-                .entries
-                .last()
-                .is_some_and(|last| last.seq.next() == skip.anchor && may_skip(last))
-            && let Some(start) = self.start_of_run(&info, skip, deadline).await?
+            && let Some(start) = self.anchor_after_skip(&info, skip, &page, deadline).await?
         {
             let anchor = Anchor::Seq(start.seq);
             let earlier = self
@@ -90,7 +77,66 @@ impl Requests {
         Ok((info.number, page))
     }
 
-    /// The first of the entries that a request skips; `None` if there are none, or the core is too old to have any.
+    /// The anchor beyond the entries that a request skips, given its page without a skip; `None` if there are none.
+    async fn anchor_after_skip(
+        &self,
+        info: &ChannelInfo,
+        skip: &History,
+        page: &Page,
+        deadline: Deadline,
+    ) -> Result<Option<Position>, Rejection> {
+        // A withheld entry does not show its kind, and a recalled reply has lost its root.
+        let may_be_reply = |entry: &Entry| {
+            skip.skip_replies
+                && entry
+                    .qualities
+                    .as_ref()
+                    .is_some_and(|stored| stored.said.uncounted)
+        };
+        let is_empty = |entry: &Entry| {
+            entry.kind != EntryKind::Message || entry.hole != Hole::None || may_be_reply(entry)
+        };
+        let has_more = match skip.direction {
+            Direction::Before => page.prev >= page.oldest,
+            Direction::After => page.entries.last().is_some_and(|last| last.seq < page.head),
+        };
+        if skip.skip_removed && skip.anchor != Seq(0) && has_more && page.entries.iter().all(is_empty) {
+            // The page's own edge, because the request's anchor may lie beyond the log.
+            let anchor = match skip.direction {
+                Direction::Before => page.entries.last().map_or(page.prev, |last| last.seq).next(),
+                Direction::After => page.prev,
+            };
+            let (direction, skip_replies) = (skip.direction, skip.skip_replies);
+            let request = rpc!(ChannelRequest::SkipRemoved {
+                anchor,
+                direction,
+                skip_replies
+            })
+            .of(info.shard, info.number);
+            match self
+                .context
+                .upstream
+                .call_shard(info.shard, &request, deadline)
+                .await
+            {
+                Ok(beyond) => return Ok((beyond.seq != anchor).then_some(beyond)),
+                Err(error) if error.unsupported => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let may_skip =
+            |last: &Entry| last.is_publication() || last.hole == Hole::Targeted || may_be_reply(last);
+        let ends_in_run = page
+            .entries
+            .last()
+            .is_some_and(|last| last.seq.next() == skip.anchor && may_skip(last));
+        if skip.skip_publications && skip.direction == Direction::Before && ends_in_run {
+            return self.start_of_run(info, skip, deadline).await;
+        }
+        Ok(None)
+    }
+
+    /// The first of the publications and replies that a request skips; `None` if there are none, or the core is too old to have any.
     /// Only the position is read, so that the page itself is authorized and cached like any other.
     async fn start_of_run(
         &self,

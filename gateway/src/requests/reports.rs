@@ -2,8 +2,9 @@
 
 use futures_util::future::try_join_all;
 use throng_protocol::cluster::reports::{
-    QueuePosition, ReportChange, ReportPage, ReportQueue, ReportsRequest,
+    QueuePosition, ReportChange, ReportFilter, ReportPage, ReportQueue, ReportsRequest,
 };
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{GroupRequest, Permissions, Requester};
 use throng_protocol::code::Code;
@@ -64,9 +65,14 @@ impl Requests {
         };
         let text = "cursor: not the `next` of a page of this group's reports";
         let after = after.ok_or_else(|| Rejection::new(Code::InvalidField, text))?;
+        let filter = ReportFilter {
+            reasons: read.reasons.clone(),
+            sender: read.sender.clone(),
+            message: None,
+        };
         let mut reads = Vec::new();
         for shard in shards {
-            reads.push(self.shard_reports(shard, after, granted.clone(), group, deadline));
+            reads.push(self.shard_reports(shard, (after, &filter), granted.clone(), group, deadline));
         }
         let page = ReportPage::merge(try_join_all(reads).await?, REPORTS_LISTED_MAX);
         let reports = page.reports.into_iter().map(|report| ReportedMessage {
@@ -74,6 +80,10 @@ impl Requests {
             position: report.position,
             reported_ms: report.queued.ts.millis(),
             reasons: report.reporters.iter().map(|reporter| reporter.reason).collect(),
+            sender: report.sender.map(|(user, _)| user),
+            versions: report.evidence.versions,
+            content_type: report.evidence.content_type,
+            attachments: report.evidence.attachments,
         });
         let next = page.next.map(|next| next.to_cursor(&identity.app, Some(group)));
         Ok(Message::from(Reports {
@@ -99,6 +109,7 @@ impl Requests {
                     position,
                     by: Requester::Member(grant),
                     change,
+                    note: Note::default()
                 })
             })
             .await;
@@ -109,7 +120,7 @@ impl Requests {
     async fn shard_reports(
         &self,
         shard: ShardId,
-        after: QueuePosition,
+        (after, filter): (QueuePosition, &ReportFilter),
         mut granted: GrantLookup,
         group: &GroupId,
         deadline: Deadline,
@@ -120,10 +131,12 @@ impl Requests {
                 queue: ReportQueue::Group(Requester::Member(granted.grant.clone())),
                 after,
                 limit: REPORTS_LISTED_MAX as u32,
+                filter: filter.clone(),
             });
             let error = match self.context.upstream.call_shard(shard, &request, deadline).await {
                 Ok(page) => return Ok(page),
-                Err(error) => unsupported_if_older(error),
+                Err(error) if *filter == ReportFilter::default() => unsupported_if_older(error),
+                Err(error) => error.requiring(Feature::EVIDENCE),
             };
             self.prepare_grant_retry(error, &mut granted, group, deadline)
                 .await?;

@@ -70,6 +70,7 @@ pub(super) async fn authenticate(
         }
     };
     let (number, limits) = tokio::try_join!(number, caches.rate_limits.for_app(&app, deadline))?;
+    caches.suspensions.check(number, now_ms, deadline).await?;
     let identity = Identity { app, user, number };
     let login = Login { device, issued_ms };
     if context

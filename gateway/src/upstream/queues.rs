@@ -308,6 +308,8 @@ mod tests {
             first_attempt_ms: 0,
             target: Position::default(),
             change: Change::Delete.into(),
+            lock: None,
+            note: Default::default(),
         });
         for (request, deadline) in [
             (deletion.to(SHARD), Deadline::start()),

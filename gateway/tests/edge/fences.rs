@@ -15,8 +15,15 @@ const DONE: u64 = u64::MAX;
 
 async fn kick(client: &mut Client, name: &str) -> Message {
     let request = client.next_request();
-    let (group, user) = (group(), user(name));
-    client.ask(Kick { request, group, user }).await
+    let (group, user, reason) = (group(), user(name), String::new());
+    client
+        .ask(Kick {
+            request,
+            group,
+            user,
+            reason,
+        })
+        .await
 }
 
 async fn mute(client: &mut Client, name: &str, until_ms: u64) -> Message {
@@ -25,6 +32,7 @@ async fn mute(client: &mut Client, name: &str, until_ms: u64) -> Message {
         group: group(),
         user: user(name),
         until_ms,
+        reason: String::new(),
     };
     client.ask(mute).await
 }

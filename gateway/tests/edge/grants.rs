@@ -77,6 +77,7 @@ async fn known_members_continue_without_management_and_the_rest_fails_fast() {
             request,
             group: group(),
             user: user("bob"),
+            reason: String::new(),
         })
         .await,
         code(Client::greet(&edge).await.authenticate(token("cat")).await),

@@ -180,6 +180,8 @@ pub struct State {
     pub delivery: Mutex<Option<DeliveryPolicy>>,
     /// While set, the list of erased users is unavailable.
     pub no_erasures: AtomicBool,
+    /// The change log of suspensions.
+    pub suspensions: Mutex<Vec<(Ts, UserNumber, u64)>>,
     pub presence: Presence,
     /// Hidden messages, by user name and channel.
     pub hidden: Mutex<BTreeMap<(String, ChannelNumber), BTreeSet<Seq>>>,
@@ -729,6 +731,7 @@ impl State {
             request,
             Request::Meta(MetaRequest::Map)
                 | Request::Erasure(_)
+                | Request::Suspensions(_)
                 | Request::Node(NodeRequest::Upgrade(_) | NodeRequest::GrantLifetime)
         );
         if node != LEADER && !any {

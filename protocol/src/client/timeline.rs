@@ -109,8 +109,8 @@ pub struct Timeline {
     is_windowed: bool,
     /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
     recent_pages: Vec<(Seq, Seq)>,
-    /// The ranges that need not be loaded; at most `PUBLICATION_RUNS_MAX`. They have only publications or, with `index`, no further
-    /// message of that index.
+    /// The ranges that need not be loaded; at most `PUBLICATION_RUNS_MAX`. They have only changes and removed messages or, with `index`,
+    /// no further message of that index.
     publications: LoadedRanges,
     /// The ranges that need not be loaded while replies are hidden; at most `PUBLICATION_RUNS_MAX`.
     replies: LoadedRanges,

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::encoding::Since;
+use super::sanctions::{Attribution, Note};
 use super::{GroupRequest, Reply, Request};
 use crate::model::ids::{AppId, GroupId, UserId, UserNumber};
 
@@ -15,6 +17,8 @@ pub enum BanRequest {
     Unban {
         number: UserNumber,
         by: Option<UserNumber>,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// The bans in effect, by ascending user number. Linearizable. Answered with `Page`.
     List {
@@ -30,6 +34,15 @@ impl BanRequest {
     /// Addresses the request to a group.
     pub fn for_group(self, app: &AppId, group: &GroupId) -> Request {
         GroupRequest::Bans(Box::new(self)).for_group(app, group)
+    }
+
+    /// Whether it has a note or a lock of the app, which older releases would drop.
+    pub fn needs_attribution(&self) -> bool {
+        match self {
+            Self::Ban(ban) => ban.is_locked || (ban.by.is_none() && !ban.note.is_empty()),
+            Self::Unban { by, note, .. } => by.is_none() && !note.is_empty(),
+            Self::List { .. } => false,
+        }
     }
 
     /// The requesting member.
@@ -56,6 +69,11 @@ pub struct BanUsers {
     pub is_bulk: bool,
     /// Only members who joined after this time, Unix milliseconds.
     pub joined_after_ms: Option<u64>,
+    #[serde(with = "Since::<5>")]
+    pub note: Note,
+    /// Whether members can neither lift nor replace the bans. Only for the app.
+    #[serde(with = "Since::<5>")]
+    pub is_locked: bool,
 }
 
 /// A ban that is in effect.
@@ -65,6 +83,12 @@ pub struct BanInfo {
     pub number: UserNumber,
     /// Its end, Unix milliseconds; 0 for a permanent ban.
     pub until_ms: u64,
+    /// `None` for a ban from before cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub attribution: Option<Attribution>,
+    /// Whether members can neither lift nor replace it.
+    #[serde(with = "Since::<5>")]
+    pub is_locked: bool,
 }
 
 /// Consecutive bans of a group. A page may be short without being the last.

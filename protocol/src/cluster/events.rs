@@ -69,6 +69,8 @@ event_types! {
     ReactionCleared = "reaction.cleared",
     MessagePinned = "message.pinned",
     MessageUnpinned = "message.unpinned",
+    UserSuspended = "user.suspended",
+    UserUnsuspended = "user.unsuspended",
 }
 
 impl EventType {
@@ -77,8 +79,10 @@ impl EventType {
     pub fn since(self) -> ClusterVersion {
         if self <= Self::UserErased {
             ClusterVersion::V3
-        } else {
+        } else if self <= Self::MessageUnpinned {
             ClusterVersion::V4
+        } else {
+            ClusterVersion::V5
         }
     }
 }
@@ -142,6 +146,9 @@ pub struct Event {
     pub kind: EventType,
     /// The object that changed.
     pub subject: EventSubject,
+    /// The actor and reason of a sanction; `None` for other events, and below cluster version 5.
+    #[serde(with = "encoding::Since::<5>")]
+    pub attribution: Option<Box<super::sanctions::Attribution>>,
 }
 
 /// The object of an event.
@@ -188,6 +195,14 @@ pub enum EventSubject {
         revision: u64,
         /// The reaction's number of reactors at that revision.
         count: u64,
+    },
+    /// A suspension of a user, or its lifting. From cluster version 5.
+    #[doc(hidden)]
+    Suspension {
+        user: UserId,
+        number: UserNumber,
+        /// As in [`SuspensionUpdate`](super::suspensions::SuspensionUpdate).
+        until_ms: u64,
     },
 }
 

@@ -28,6 +28,9 @@ pub enum FilesRequest {
         channel: ChannelNumber,
         by: Requester,
         position: Position,
+        /// Whether to read the files of the message's report, which `by` must be allowed to handle.
+        #[serde(with = "super::encoding::Since::<5>")]
+        reported: bool,
     },
     /// Compares a shard's records with its objects, for a bounded range of keys after `after`, which is empty at first.
     Verify { shard: ShardId, after: String },

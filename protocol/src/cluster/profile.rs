@@ -111,6 +111,16 @@ pub struct AppSettings {
     /// Whether the app's messages are indexed and can be searched.
     #[serde(with = "Since::<4>")]
     pub search: bool,
+    /// How long a report keeps its copy of a message, in seconds; `None` for the default.
+    #[serde(with = "Since::<5>")]
+    pub report_evidence_s: Option<u32>,
+}
+
+impl AppSettings {
+    /// How long a report keeps its copy of a message, in seconds: 30 days by default. 0 keeps none.
+    pub fn evidence_lifetime_s(&self) -> u32 {
+        self.report_evidence_s.unwrap_or(30 * 24 * 60 * 60)
+    }
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -132,6 +142,9 @@ pub struct AppSettingsUpdate {
     /// See [`AppSettings::search`].
     #[serde(with = "Since::<4>")]
     pub search: Option<bool>,
+    /// See [`AppSettings::report_evidence_s`].
+    #[serde(with = "Since::<5>")]
+    pub report_evidence_s: Option<Option<u32>>,
 }
 
 impl AppSettingsUpdate {
@@ -145,6 +158,7 @@ impl AppSettingsUpdate {
             events: self.events.unwrap_or(old.events),
             read_receipts: self.read_receipts.unwrap_or(old.read_receipts),
             search: self.search.unwrap_or(old.search),
+            report_evidence_s: self.report_evidence_s.unwrap_or(old.report_evidence_s),
         }
     }
 }

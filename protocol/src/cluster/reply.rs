@@ -401,4 +401,10 @@ pub enum Reply {
     /// Reply to `ChannelNames`.
     #[doc(hidden)]
     ChannelNames(#[serde(with = "As::<Vec<encoding::ChannelInfo>>")] Vec<ChannelInfo>),
+    /// Reply to `Suspensions`.
+    #[doc(hidden)]
+    Suspensions(Box<super::suspensions::SuspensionReply>),
+    /// Reply to `SkipRemoved`.
+    #[doc(hidden)]
+    Anchor(crate::model::ids::Position),
 }

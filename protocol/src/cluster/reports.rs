@@ -3,12 +3,17 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{Request, Requester, encoding};
-use crate::model::ReportReason;
+use super::encoding::{self, As, Since};
+use super::sanctions::Note;
+use super::{Request, Requester};
 use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, GroupId, Position, Seq, ShardId, Ts, UserId, UserNumber,
 };
+use crate::model::{Attachment, ReportReason, ReportedVersion};
 use crate::util::{hex, sort};
+
+/// The size at which a page of reports ends. With the largest single report, it leaves a client's frame below its limit.
+pub const REPORT_PAGE_BYTES_MAX: usize = 160 * 1024;
 
 /// A request to a message shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +26,9 @@ pub enum ReportsRequest {
         position: Position,
         by: Requester,
         change: ReportChange,
+        /// For the event of a close.
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// A page of the shard's part of a queue. Linearizable. Answered with `Reports`.
     Read {
@@ -30,6 +38,8 @@ pub enum ReportsRequest {
         after: QueuePosition,
         /// The page size, at most [`REPORTS_LISTED_MAX`](crate::model::limits::REPORTS_LISTED_MAX).
         limit: u32,
+        #[serde(with = "Since::<5>")]
+        filter: ReportFilter,
     },
 }
 
@@ -51,6 +61,37 @@ pub enum ReportQueue {
     App(AppId),
 }
 
+/// Selects reports. The default selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportFilter {
+    /// Only those for which a listed reporter has given one of these reasons, unless it is empty.
+    #[serde(with = "As::<Vec<encoding::ReportReason>>")]
+    pub reasons: Vec<ReportReason>,
+    /// Only those of this user's messages.
+    pub sender: Option<UserId>,
+    /// Only that of this message.
+    pub message: Option<(ChannelNumber, Position)>,
+}
+
+/// When a member did something, so that a cleanup can select it. Zero below cluster version 5.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
+    /// The Raft log index of the command.
+    pub index: u64,
+    /// The leader's clock, Unix milliseconds.
+    pub at_ms: u64,
+}
+
+/// The copy of a message that its report keeps. It is empty if the app keeps none, and after its limit.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// Oldest first.
+    #[serde(with = "As::<Vec<encoding::ReportedVersion>>")]
+    pub versions: Vec<ReportedVersion>,
+    pub content_type: String,
+    pub attachments: Vec<Attachment>,
+}
+
 /// The sort key of a report. It is the same in both queues and unique across shards, so one position is the cursor of all shards.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct QueuePosition {
@@ -69,6 +110,8 @@ pub struct Reporter {
     pub number: UserNumber,
     #[serde(with = "encoding::ReportReason")]
     pub reason: ReportReason,
+    #[serde(with = "Since::<5>")]
+    pub stamp: Stamp,
 }
 
 /// The open report of one message.
@@ -79,10 +122,25 @@ pub struct OpenReport {
     pub channel: ChannelId,
     /// The message.
     pub position: Position,
-    /// The message's sender; `None` if that is the app, and in a member's read.
+    /// The message's sender; `None` if that is the app.
     pub sender: Option<(UserId, UserNumber)>,
-    /// In the order of their reports.
+    /// The listed reporters, in the order of their reports.
     pub reporters: Vec<Reporter>,
+    #[serde(with = "Since::<5>")]
+    pub evidence: Evidence,
+}
+
+impl OpenReport {
+    /// An upper bound of its size in a client's frame. It counts at least 192 bytes per table, which also keeps a page below the limit
+    /// on tables.
+    pub fn size(&self) -> usize {
+        let versions = self
+            .evidence
+            .versions
+            .iter()
+            .map(|version| 192 + version.body.len());
+        384 + versions.sum::<usize>() + 512 * self.evidence.attachments.len()
+    }
 }
 
 /// Consecutive reports of a queue.
@@ -95,13 +153,19 @@ pub struct ReportPage {
 }
 
 impl ReportPage {
-    /// Merges the pages of several shards into one of at most `limit` reports.
+    /// Merges the pages of several shards into one of at most `limit` reports and [`REPORT_PAGE_BYTES_MAX`], or of a single report.
     pub fn merge(pages: Vec<Self>, limit: usize) -> Self {
         // Beyond the end of an incomplete page, its shard may have further reports.
         let mut next = pages.iter().filter_map(|page| page.next).min();
         let mut reports = Vec::from_iter(pages.into_iter().flat_map(|page| page.reports));
         reports.retain(|report| next.is_none_or(|next| report.queued <= next));
         sort::sort_by_key(&mut reports, |report| report.queued);
+        let mut bytes = 0;
+        let fitting = reports.iter().take_while(|report| {
+            bytes += report.size();
+            bytes <= REPORT_PAGE_BYTES_MAX
+        });
+        let limit = limit.min(fitting.count().max(1));
         if reports.len() > limit {
             reports.truncate(limit);
             next = reports.last().map(|report| report.queued);

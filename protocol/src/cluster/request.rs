@@ -5,6 +5,7 @@ mod node;
 use serde::{Deserialize, Serialize};
 
 pub use self::node::NodeRequest;
+use super::sanctions::Note;
 use super::{
     AccessChange, AccessQuery, Anchor, ApiKey, AppKey, Append, AppendChange, ChannelPrefsChange, Direction,
     Grant, GroupLimits, GroupUnreadQuery, NamedChannels, Permissions, Retention, RevalidationQuery, Signal,
@@ -85,6 +86,9 @@ pub enum Request {
     /// Imports history into a channel.
     #[doc(hidden)]
     Import(Box<super::import::ImportRequest>),
+    /// About suspensions of users.
+    #[doc(hidden)]
+    Suspensions(Box<super::suspensions::SuspensionRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.
@@ -271,6 +275,8 @@ pub enum FenceRequest {
         by: Option<UserNumber>,
         /// Restricts the kick to the membership that began at this group version; `None` for the current one.
         since: Option<u64>,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Revokes a member's right to send until `until_ms`.
     Mute {
@@ -280,6 +286,8 @@ pub enum FenceRequest {
         until_ms: u64,
         /// The requesting member; `None` for the app's back end. `None` is not accepted from edges.
         by: Option<UserNumber>,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Makes a channel read-only for members, or writable again. Not from edges.
     ArchiveChannel {
@@ -336,6 +344,8 @@ pub enum FenceRequest {
         members: Vec<(UserId, UserNumber)>,
         /// Only members who joined after this time, Unix milliseconds.
         joined_after_ms: Option<u64>,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Sets the only reactions that the group allows, or with `None` allows all. Not from edges.
     #[doc(hidden)]
@@ -431,6 +441,13 @@ pub enum ChannelRequest {
     PageBeforePublications {
         anchor: Seq,
         limit: u32,
+        /// Whether the replies that are only in their threads are skipped too.
+        skip_replies: bool,
+    },
+    /// The anchor of the page beyond the changes and removed messages that adjoin `anchor`. Answered with `Anchor`.
+    SkipRemoved {
+        anchor: Seq,
+        direction: Direction,
         /// Whether the replies that are only in their threads are skipped too.
         skip_replies: bool,
     },

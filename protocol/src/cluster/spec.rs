@@ -105,6 +105,15 @@ impl<'a> Spec<'a> {
         self
     }
 
+    /// Requires wire 13 and a feature of cluster version 5 if the request uses a field that older releases would drop.
+    fn wire_13_if(self, is_used: bool, feature: Feature) -> Self {
+        if is_used {
+            Self { since: 13, ..self }.requires(feature)
+        } else {
+            self
+        }
+    }
+
     fn read_only(mut self) -> Self {
         self.is_harmless = true;
         self

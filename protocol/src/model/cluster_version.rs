@@ -159,6 +159,18 @@ gates! {
     stores_blocker_apps: V5;
     /// Whether a pre-send hook can opt in to the review of names, titles and topics.
     reviews_names: V5;
+    /// Whether a report keeps a copy of its message, and survives the sender's recall and retention.
+    keeps_report_evidence: V5;
+    /// Whether sanctions store their actor and reason, and the app can lock a ban.
+    attributes_sanctions: V5;
+    /// Whether the meta shard stores suspensions of users.
+    suspends_users: V5;
+    /// Whether a ban's cleanup also covers edited messages, extension keys, reactions and reports.
+    cleans_up_raids: V5;
+    /// Whether retention by count ignores changes, which have a bound per message instead.
+    exempts_changes_from_retention: V5;
+    /// Whether there is the permission `react`, and the app's extension keys can be protected from members.
+    protects_extensions: V5;
 }
 
 impl fmt::Display for ClusterVersion {

@@ -83,6 +83,8 @@ codes! {
     TokenExpired = 201, "token_expired", Fatal, true;
     /// The token's app is unknown to this cluster.
     AppUnknown = 202, "app_unknown", Fatal, true;
+    /// The app has suspended the user. No token is accepted until the suspension ends.
+    Suspended = 203, "suspended", Fatal, true;
     /// The group does not exist.
     GroupUnknown = 300, "group_unknown", Fatal, false;
     /// The channel does not exist.

@@ -223,7 +223,7 @@ pub const INBOX_CURSOR_BYTES_MAX: usize = 24 * 1024;
 /// Maximum number of users in a `Blocks`: about 75 KiB with the longest names.
 pub const BLOCKS_LISTED_MAX: usize = 1_000;
 
-/// Maximum number of bans in a `Bans`: about 18 KiB with the longest names.
+/// Maximum number of bans in a `Bans`: about 140 KiB with the longest names and reasons.
 pub const BANS_LISTED_MAX: usize = 200;
 
 /// How far back a ban can delete its user's messages, in seconds. There is no index by sender, so this bounds the scan of the logs.
@@ -235,8 +235,18 @@ pub const REPORTS_LISTED_MAX: usize = 100;
 /// Longest cursor of a group's reports, in bytes: room for a time and a position.
 pub const REPORTS_CURSOR_BYTES_MAX: usize = 128;
 
-/// Maximum number of reporters that a report records. Further ones cost no write, so a crowd cannot flood the log.
+/// Maximum number of reporters that a report lists: enough to judge it by their reasons.
 pub const REPORTERS_MAX: usize = 20;
+
+/// Maximum number of versions of a message that its report keeps.
+pub const REPORTED_VERSIONS_MAX: usize = 10;
+
+/// Longest reason of a sanction in bytes: Discord's limit.
+pub const SANCTION_REASON_BYTES_MAX: usize = 512;
+
+/// Maximum number of members' edits of one message, and likewise of their changes of its extensions, in a channel that is limited by
+/// count. Changes do not count towards that limit, so this bounds them. It allows five edits a second for a quarter of an hour.
+pub const MESSAGE_CHANGES_MAX: u16 = 5_000;
 
 /// Longest reaction in bytes: the longest emoji sequence has 35.
 pub const REACTION_BYTES_MAX: usize = 64;

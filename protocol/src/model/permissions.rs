@@ -17,7 +17,7 @@ impl Permissions {
     pub const DELETE: Self = Self(1 << 2);
     /// Send messages and signals, and edit one's own messages.
     pub const SEND: Self = Self(1 << 3);
-    /// Set and remove key-value extensions.
+    /// Set and remove key-value extensions, and add reactions.
     pub const EXPAND: Self = Self(1 << 4);
     /// Create channels.
     pub const CREATE_CHANNELS: Self = Self(1 << 5);
@@ -32,10 +32,12 @@ impl Permissions {
     pub const MANAGE: Self = Self(1 << 9);
     /// List, count and look up the group's members.
     pub const LIST_MEMBERS: Self = Self(1 << 10);
+    /// Add reactions. [`EXPAND`](Self::EXPAND) implies it. From cluster version 5.
+    pub const REACT: Self = Self(1 << 11);
     /// The default permissions of all members, unless the group changes its role `everyone`.
     pub const EVERYONE: Self = Self(Self::SEND.0 | Self::EXPAND.0 | Self::CREATE_CHANNELS.0);
 
-    /// Each permission with its name in the Server API.
+    /// The permissions of cluster version 4 with their names in the Server API; [`named`](Self::named) has all.
     pub const NAMES: [(&'static str, Self); 11] = [
         ("modify_others", Self::MODIFY_OTHERS),
         ("recall_others", Self::RECALL_OTHERS),
@@ -49,6 +51,17 @@ impl Permissions {
         ("manage", Self::MANAGE),
         ("list_members", Self::LIST_MEMBERS),
     ];
+
+    /// Each permission with its name in the Server API.
+    pub fn named() -> impl Iterator<Item = (&'static str, Self)> {
+        Self::NAMES.into_iter().chain([("react", Self::REACT)])
+    }
+
+    /// The names of the permissions in this set. [`ALL`](Self::ALL) omits the implied `react`, so a creator's list is the same in every release.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        let is_listed = move |item| self.has(item) && (item != Self::REACT || self != Self::ALL);
+        Self::named().filter_map(move |(name, item)| is_listed(item).then_some(name))
+    }
 
     /// The union of both sets.
     #[must_use]

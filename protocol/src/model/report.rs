@@ -1,4 +1,29 @@
-//! The reasons for which a member reports a message.
+//! The reasons for which a member reports a message, and the evidence that a report keeps.
+
+use bytes::Bytes;
+
+/// A message's body at the time of a report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReportedVersion {
+    /// When this version was first reported, in Unix milliseconds.
+    pub reported_ms: u64,
+    /// The body.
+    pub body: Bytes,
+    /// Whether only the start of the body was kept.
+    pub truncated: bool,
+}
+
+impl ReportedVersion {
+    /// A version with these fields.
+    pub fn new(reported_ms: u64, body: Bytes, truncated: bool) -> Self {
+        Self {
+            reported_ms,
+            body,
+            truncated,
+        }
+    }
+}
 
 /// Why a message was reported. The numbers are part of the storage and wire formats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -16,7 +16,7 @@ pub const RETENTION_BYTES_MIN: u64 = 1 << 20;
 pub struct Retention {
     /// Entries older than this are removed.
     pub max_age_ms: Option<u64>,
-    /// The oldest entries are removed while there are more than this many. `Quoted` notices do not count.
+    /// The oldest entries are removed while there are more than this many messages. Below cluster version 5, changes count too.
     pub max_entries: Option<u64>,
     /// The oldest entries are removed while the total size of the message bodies exceeds this.
     pub max_bytes: Option<u64>,

@@ -162,6 +162,11 @@ fn subjects() -> Vec<EventSubject> {
             epoch: EPOCH,
         },
         EventSubject::User(NUMBER),
+        EventSubject::Suspension {
+            user: user(),
+            number: NUMBER,
+            until_ms: NOW_MS,
+        },
     ]
 }
 
@@ -171,6 +176,7 @@ fn page(subject: EventSubject) -> EventsReply {
         at_ms: NOW_MS,
         kind: EventType::UserErased,
         subject,
+        attribution: Some(Box::new(attribution())),
     }];
     EventsReply::Page(EventPage {
         events,

@@ -13,8 +13,9 @@ pub fn add(samples: &mut Samples) {
     let (key, url) = (|| "101/key".to_owned(), || "https://files.example/key".to_owned());
     samples.requests(vec![
         FilesRequest::Upload { shard, channel, by: member(), id, size: 900, media_type: "image/png".into() },
-        FilesRequest::Urls { shard, channel, by: member(), position: POSITION },
-        FilesRequest::Urls { shard, channel, by: Requester::App { app: app(), group: group() }, position: POSITION },
+        FilesRequest::Urls { shard, channel, by: member(), position: POSITION, reported: false },
+        FilesRequest::Urls { shard, channel, by: Requester::App { app: app(), group: group() }, position: POSITION, reported: false },
+        FilesRequest::Urls { shard, channel, by: member(), position: POSITION, reported: true },
         FilesRequest::Verify { shard, after: key() },
         FilesRequest::Probe { origins: vec!["https://app.example".into()] },
         FilesRequest::Ownership { claim: true },

@@ -14,6 +14,11 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     events: Some(true),
     read_receipts: Some(false),
     search: Some(false),
+    report_evidence_s: None,
+};
+const WITH_EVIDENCE: AppSettingsUpdate = AppSettingsUpdate {
+    report_evidence_s: Some(Some(300)),
+    ..SETTINGS
 };
 
 pub fn add(samples: &mut Samples) {
@@ -85,6 +90,10 @@ fn requests() -> Vec<ProfileRequest> {
                 ..SETTINGS
             },
         },
+        ProfileRequest::SetSettings {
+            app: app(),
+            update: WITH_EVIDENCE,
+        },
     ]
 }
 
@@ -107,6 +116,6 @@ fn replies() -> Vec<ProfileReply> {
             through: 300,
             marks: vec![7, u64::MAX],
         }),
-        ProfileReply::Settings(SETTINGS.applied_to(AppSettings::default())),
+        ProfileReply::Settings(WITH_EVIDENCE.applied_to(AppSettings::default())),
     ]
 }

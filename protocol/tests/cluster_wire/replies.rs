@@ -90,7 +90,8 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Devices(DeviceReply::SignedOut { at_ms: 1 })],
         vec![push::PushReply::Saved { superseded: false }.into()],
         vec![events::EventsReply::Ahead.into()],
-        vec![super::reports::reply()],
+        vec![super::reports::reply(), Reply::Anchor(POSITION)],
+        vec![suspensions::SuspensionReply::Set(true).into()],
         vec![super::receipts::reply(
             receipts::ReceiptsReply::Blocks(Vec::new()),
         )],
@@ -268,6 +269,7 @@ fn member() -> MemberInfo {
         muted_until: NOW_MS,
         roles: vec![role()],
         joined_at_ms: NOW_MS,
+        muted_by: Some(Box::new(attribution())),
     }
 }
 

@@ -1,6 +1,7 @@
 //! A sample of every request.
 
 use throng_protocol::block::Block;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 use throng_protocol::model::DeliveryMode;
@@ -20,11 +21,13 @@ pub fn add(samples: &mut Samples) {
     samples.requests(access_questions(), |question| {
         of_group(GroupRequest::ReadAccess { question })
     });
-    samples.requests([fences(), access_changes()].concat(), |request| {
+    samples.requests([fences(), access_changes(), noted_fences()].concat(), |request| {
         request.for_group(&app(), &group())
     });
     samples.requests(channels(), |request| request.for_channel(SHARD, CHANNEL));
-    samples.requests([writes(), shard_reads()].concat(), |request| request.to(SHARD));
+    samples.requests([writes(), shard_reads(), noted_changes()].concat(), |request| {
+        request.to(SHARD)
+    });
     samples.requests(users(), Request::User);
     samples.requests(erasures(), Request::Erasure);
     let changes = vec![
@@ -246,12 +249,14 @@ fn fences() -> Vec<FenceRequest> {
             number,
             by,
             since: Some(6),
+            note: Note::default(),
         },
         FenceRequest::Mute {
             user: user(),
             number,
             until_ms: NOW_MS,
             by,
+            note: Note::default(),
         },
         FenceRequest::ArchiveChannel {
             channel: channel(),
@@ -281,8 +286,25 @@ fn fences() -> Vec<FenceRequest> {
         FenceRequest::Remove {
             members: vec![(user(), NUMBER)],
             joined_after_ms: Some(NOW_MS),
+            note: Note::default(),
         },
     ]
+}
+
+/// The requests that need wire 13 for one of their fields.
+fn noted_fences() -> Vec<FenceRequest> {
+    let noted = |mut request| {
+        match &mut request {
+            FenceRequest::Kick { by, note: field, .. } | FenceRequest::Mute { by, note: field, .. } => {
+                (*by, *field) = (None, note())
+            }
+            FenceRequest::Remove { note: field, .. } => *field = note(),
+            FenceRequest::PutRole { permissions, .. } => *permissions = Permissions::REACT,
+            _ => return None,
+        }
+        Some(request)
+    };
+    fences().into_iter().filter_map(noted).collect()
 }
 
 fn access_changes() -> Vec<FenceRequest> {
@@ -377,12 +399,33 @@ fn channels() -> Vec<ChannelRequest> {
             limit: 50,
             skip_replies: true,
         },
+        ChannelRequest::SkipRemoved {
+            anchor: to,
+            direction: Direction::Before,
+            skip_replies: true,
+        },
         ChannelRequest::Stretch {
             epoch: EPOCH,
             from: since,
             to,
         },
     ]
+}
+
+/// The changes that need wire 13 for one of their fields.
+fn noted_changes() -> Vec<ShardRequest> {
+    let noted = |request| {
+        let ShardRequest::Change(mut change) = request else {
+            return None;
+        };
+        match change.change.said {
+            Change::Delete => change.note = note(),
+            Change::Expand { .. } => change.lock = Some(true),
+            _ => return None,
+        }
+        Some(ShardRequest::Change(change))
+    };
+    writes().into_iter().filter_map(noted).collect()
 }
 
 fn writes() -> Vec<ShardRequest> {
@@ -405,6 +448,8 @@ fn writes() -> Vec<ShardRequest> {
             first_attempt_ms: NOW_MS,
             target: POSITION,
             change,
+            lock: None,
+            note: Note::default(),
         })
     };
     let modify = Change::Modify {

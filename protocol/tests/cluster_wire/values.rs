@@ -1,6 +1,7 @@
 //! Values that several samples share. Neighbouring fields differ, so that swapping two of them changes the bytes.
 
 use bytes::Bytes;
+use throng_protocol::cluster::sanctions::{Attribution, Note};
 use throng_protocol::cluster::*;
 use throng_protocol::code::Code;
 use throng_protocol::ids::*;
@@ -214,5 +215,19 @@ pub fn edge_place() -> EdgeLocation {
     EdgeLocation {
         region: Some(Region::new("eu").unwrap()),
         address: Some("edge:443".into()),
+    }
+}
+
+pub fn note() -> Note {
+    Note {
+        staff: "eve".into(),
+        reason: "spam".into(),
+    }
+}
+
+pub fn attribution() -> Attribution {
+    Attribution {
+        by: Some((user(), OTHER)),
+        note: note(),
     }
 }

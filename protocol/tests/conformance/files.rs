@@ -51,7 +51,7 @@ pub fn samples() -> Vec<Sample> {
     let prepare = |id, size, media_type: &str| {
         PrepareUpload { request, group: group(), channel: channel(), id: FileId::new(id), size, media_type: media_type.into() }
     };
-    let read = |position| ReadFiles { request, group: group(), channel: channel(), position };
+    let read = |position| ReadFiles { request, group: group(), channel: channel(), position, reported: false };
     let headers = vec![HttpHeader { name: "if-none-match".into(), value: "*".into() }];
     vec![
         ("send_a_file", send(vec![Attachment::new(FileId::new(7), "报告.pdf", "application/pdf", 1)]).into()),
@@ -62,6 +62,7 @@ pub fn samples() -> Vec<Sample> {
         ("upload_is_stored", Upload { request, stored: true, ..Upload::default() }.into()),
         ("read_files", read(at(1, 42)).into()),
         ("read_files_of_a_late_message", read(at(u32::MAX, 1 << 40)).into()),
+        ("read_files_of_a_report", ReadFiles { reported: true, ..read(at(1, 42)) }.into()),
         ("files", Files { request, files: vec![FileUrl { id: FileId::new(7), url: url() }], expires_in_ms }.into()),
         ("no_files", Files { request, files: Vec::new(), expires_in_ms: 0 }.into()),
     ]
@@ -85,7 +86,9 @@ pub fn fields(message: &Message) -> Option<Json> {
             "request": long(m.request), "stored": m.stored, "url": m.url, "expires_in_ms": m.expires_in_ms,
             "headers": m.headers.iter().map(|m| json!({"name": m.name, "value": m.value})).collect::<Json>(),
         }),
-        Message::ReadFiles(m) => with_position(json!({"request": long(m.request), "group": m.group, "channel": m.channel}), m.position),
+        Message::ReadFiles(m) => {
+            with_position(json!({"request": long(m.request), "group": m.group, "channel": m.channel, "reported": m.reported}), m.position)
+        }
         Message::Files(m) => json!({
             "request": long(m.request), "expires_in_ms": m.expires_in_ms,
             "files": m.files.iter().map(|m| json!({"id": long(m.id.0), "url": m.url})).collect::<Json>(),

@@ -233,7 +233,7 @@ fn reading(message: &Message) -> Option<Value> {
         Message::History(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),
             "anchor": long(m.anchor.0), "limit": m.limit, "ts": long(m.ts.0),
-            "skip_publications": m.skip_publications, "skip_replies": m.skip_replies,
+            "skip_publications": m.skip_publications, "skip_replies": m.skip_replies, "skip_removed": m.skip_removed,
             "direction": match m.direction { Direction::After => "After", Direction::Before => "Before" },
         }),
         Message::Page(m) => json!({
@@ -247,12 +247,12 @@ fn reading(message: &Message) -> Option<Value> {
 
 fn rights(message: &Message) -> Option<Value> {
     Some(match message {
-        Message::Kick(m) => {
-            json!({"request": long(m.request), "group": m.group.as_str(), "user": m.user.as_str()})
-        }
+        Message::Kick(m) => json!({
+            "request": long(m.request), "group": m.group.as_str(), "user": m.user.as_str(), "reason": m.reason,
+        }),
         Message::Mute(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "user": m.user.as_str(),
-            "until_ms": long(m.until_ms),
+            "until_ms": long(m.until_ms), "reason": m.reason,
         }),
         Message::Fenced(m) => json!({
             "request": long(m.request), "version": long(m.version), "more": m.more,

@@ -540,6 +540,7 @@ fn pages() -> Vec<Sample> {
         ts: Ts(0),
         skip_publications: direction == Direction::Before && anchor > 0,
         skip_replies: false,
+        skip_removed: false,
     };
     let history_by_ts = History {
         ts: Ts::from_millis(TIME_MS),
@@ -578,12 +579,18 @@ fn pages() -> Vec<Sample> {
 
 fn rights() -> Vec<Sample> {
     let user = |name| UserId::new(name).expect("valid");
-    let kick = |request, group, user| Kick { request, group, user };
+    let kick = |request, group, user| Kick {
+        request,
+        group,
+        user,
+        reason: String::new(),
+    };
     let mute = |request, until_ms| Mute {
         request,
         group: group(),
         user: user("bob"),
         until_ms,
+        reason: String::new(),
     };
     let fenced = |pending, more| Fenced {
         request: 12,

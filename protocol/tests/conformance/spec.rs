@@ -159,6 +159,12 @@ fn the_limit_table_matches_the_constants() {
         ("REPORTS_LISTED_MAX", long(limits::REPORTS_LISTED_MAX)),
         ("REPORTS_CURSOR_BYTES_MAX", long(limits::REPORTS_CURSOR_BYTES_MAX)),
         ("REPORTERS_MAX", long(limits::REPORTERS_MAX)),
+        ("REPORTED_VERSIONS_MAX", long(limits::REPORTED_VERSIONS_MAX)),
+        (
+            "SANCTION_REASON_BYTES_MAX",
+            long(limits::SANCTION_REASON_BYTES_MAX),
+        ),
+        ("MESSAGE_CHANGES_MAX", limits::MESSAGE_CHANGES_MAX.into()),
         ("REACTION_BYTES_MAX", long(limits::REACTION_BYTES_MAX)),
         ("REACTIONS_MAX", long(limits::REACTIONS_MAX)),
         ("REACTORS_LISTED_MAX", long(limits::REACTORS_LISTED_MAX)),

@@ -39,7 +39,7 @@ pub fn samples() -> Vec<Sample> {
     };
     let history = History {
         request, group: group(), channel: channel(), anchor: Seq(42), direction: Before, limit: 0, ts: Ts(0),
-        skip_publications: true, skip_replies: true,
+        skip_publications: true, skip_replies: true, skip_removed: false,
     };
     let pin = |pinned| PinMessage { request, group: group(), channel: channel(), position, pinned };
     let indexed = |index, anchor, direction, limit| {

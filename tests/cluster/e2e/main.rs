@@ -10,6 +10,7 @@ mod by_hand;
 mod call_order;
 mod changes;
 mod chat;
+mod cleanup;
 mod clocks;
 mod config_check;
 mod crashes;

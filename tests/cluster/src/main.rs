@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::Serialize;
+use throng_cluster::cleanup;
 use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
 use throng_cluster::fallback;
@@ -100,6 +101,8 @@ enum Command {
     Devices(Devices),
     /// Undo a raid with one `ctl members remove` across slow links; measure outbox batches and kicks in another group
     Raid(Raid),
+    /// Ban raiders across a leader kill, page past deletions, erase evidence and suspend a user; check that only honest content is left
+    Cleanup(Cleanup),
     /// Kill each plane of a nine-node cluster under load; check every cell of the table in docs/operate/isolation.md
     Planes(Planes),
     /// Check that a pool stores its app's messages and no others, and that another app survives its loss
@@ -247,6 +250,18 @@ struct Raid {
 }
 
 #[derive(Debug, Args)]
+struct Cleanup {
+    /// Accounts that raid a channel; a report records at most 200 reporters
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u8).range(20..200))]
+    raiders: u8,
+    /// Deleted messages that a view pages past
+    #[arg(long, default_value_t = 3_000, value_parser = clap::value_parser!(u16).range(1..=30_000))]
+    deletions: u16,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
 struct Devices {
     /// Clients that register and reconnect
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u16).range(1..))]
@@ -376,6 +391,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Released { commit } => print_binary(commit),
         Command::Devices(args) => runtime.block_on(args.run()),
         Command::Raid(args) => runtime.block_on(args.run()),
+        Command::Cleanup(args) => runtime.block_on(args.run()),
         Command::Planes(args) => runtime.block_on(args.run()),
         Command::Pools(args) => runtime.block_on(args.run()),
         Command::ShardLoss(args) => runtime.block_on(args.run()),
@@ -488,6 +504,20 @@ impl Raid {
             dir: self.common.dir()?,
         };
         let report = raid::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl Cleanup {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = cleanup::Orders {
+            binary: self.common.binary()?,
+            raiders: self.raiders.into(),
+            deletions: self.deletions.into(),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = cleanup::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
     }
 }

@@ -31,7 +31,13 @@ pub async fn transfer(client: &Client, request: Arguments<'_>) -> Result<Value> 
                 request.position("target")?,
                 FileId::new(request.text("file").parse()?),
             );
-            client.download(group, channel, at, id, path, progress).await?;
+            if request.flag("reported") {
+                client
+                    .download_reported(group, channel, at, id, path, progress)
+                    .await?;
+            } else {
+                client.download(group, channel, at, id, path, progress).await?;
+            }
         }
         anyhow::Ok(())
     };

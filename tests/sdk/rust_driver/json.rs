@@ -219,7 +219,7 @@ pub fn entry(annotated: &AnnotatedEntry) -> Value {
     })
 }
 
-fn attachment(of: &Attachment) -> Value {
+pub fn attachment(of: &Attachment) -> Value {
     json!({"id": of.id.to_string(), "name": of.name, "media_type": of.media_type, "size": of.size, "width": of.width})
 }
 

@@ -1,7 +1,5 @@
 //! The scenario's requests. Each function handles some of them, and passes the rest on to the next.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail};
 use futures_util::FutureExt;
 use serde_json::{Value, json};
@@ -123,18 +121,10 @@ async fn of_group(client: &Client, request: Arguments<'_>) -> Result<Value> {
             .as_deref()
             .map(json::names)
             .into(),
-        "kick" => client.kick(group, &request.user()?).await.map(|_| Value::Null)?,
         "unmute" => client
             .unmute(group, &request.user()?)
             .await
             .map(|_| Value::Null)?,
-        "mute" => {
-            let span = Duration::from_secs(request.number("seconds").context("no seconds")?);
-            client
-                .mute(group, &request.user()?, span)
-                .await
-                .map(|_| Value::Null)?
-        }
         "signal" => {
             let signal = Signal {
                 users: request.names("users", UserId::new)?,

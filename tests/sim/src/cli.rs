@@ -226,6 +226,7 @@ fn checked(seed: u64) -> Report {
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
         (8, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::import::SCENARIO),
         (9, _) => Some(scenario::reactions::SCENARIO),
+        (14, block) if block % 2 == 1 => Some(scenario::suspensions::SCENARIO),
         (14, _) => Some(scenario::bans::SCENARIO),
         (19, _) => Some(scenario::mixed_ages::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),

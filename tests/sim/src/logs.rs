@@ -30,6 +30,8 @@ pub struct ChannelLog {
     pub last_ts: Ts,
     /// The oldest retained entry, according to the tail record. Earlier entries may remain as tombstones.
     pub oldest: Seq,
+    /// The first change that was appended at cluster version 5, according to the tail record; 0 for none.
+    pub exempt_from: Seq,
     /// The stored entries, in ascending order of seq.
     pub entries: Vec<Stored>,
 }

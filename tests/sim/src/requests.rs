@@ -4,6 +4,7 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use throng_protocol::cluster::push::{PushRequest, WorkerStatus};
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{
     AccessChange, AppSettingsUpdate, Append, AppendChange, ChannelInfo, DeviceOperation, DeviceRequest,
     FenceRequest, GroupInfo, GroupRequest, MetaRequest, Permissions, ProfileRequest, Reply, Request,
@@ -80,6 +81,7 @@ impl GroupRequests {
                 number,
                 by: None,
                 since: None,
+                note: Note::default(),
             }),
         }
     }
@@ -186,6 +188,8 @@ impl AppendKey {
             first_attempt_ms: self.first_attempt_ms,
             target,
             change,
+            note: Note::default(),
+            lock: None,
         };
         ShardRequest::Change(append).to(channel.shard)
     }

@@ -191,10 +191,8 @@ fn channel(found: &inspect::Replica, log: &LogRecord) -> Result<Option<ChannelLo
         });
     }
     if bytes != tail.bytes {
-        return Err(format!(
-            "the messages of {channel} have {bytes} bytes, and {} are counted",
-            tail.bytes
-        ));
+        let counted = tail.bytes;
+        return Err(format!("{channel} has {bytes} bytes, and {counted} are counted"));
     }
     Ok(Some(ChannelLog {
         channel,
@@ -202,6 +200,7 @@ fn channel(found: &inspect::Replica, log: &LogRecord) -> Result<Option<ChannelLo
         head: tail.head,
         last_ts: tail.last_ts,
         oldest: tail.oldest,
+        exempt_from: tail.exempt_from,
         entries,
     }))
 }

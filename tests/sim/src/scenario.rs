@@ -2,8 +2,8 @@
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
 //! latencies and jitter. `bans`, `events`, `hot`, `import`, `inbox`, `lists`, `notifications`, `planes`, `push`, `reactions`,
-//! `scale_out` and `shard_loss` check safety under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check
-//! the standard invariants in scripted situations.
+//! `scale_out`, `shard_loss` and `suspensions` check safety under the seed's random faults, and `mixed_ages` after its random recoveries.
+//! The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -29,6 +29,7 @@ pub(crate) mod reactions;
 pub(crate) mod scale_out;
 pub(crate) mod shard_loss;
 mod slow_mode;
+pub(crate) mod suspensions;
 mod testbed;
 
 /// The default disk bandwidth for Raft logs. Unless a scenario limits the service rate, this is the resource that requests compete for.
@@ -54,6 +55,7 @@ const ALL: &[Scenario] = &[
     scale_out::SCENARIO,
     shard_loss::SCENARIO,
     slow_mode::SCENARIO,
+    suspensions::SCENARIO,
 ];
 
 #[derive(Debug, Clone, Copy)]

@@ -68,6 +68,11 @@ fn bans_hold_and_delete_exactly_their_users_messages_under_faults() {
 }
 
 #[test]
+fn nothing_of_a_suspended_user_is_stored_under_faults() {
+    passes("suspensions");
+}
+
+#[test]
 fn reactions_threads_and_pins_match_their_calls_under_faults() {
     passes("reactions");
 }

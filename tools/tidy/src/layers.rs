@@ -38,6 +38,7 @@ pub const LAYERS: &[(&str, &[&str])] = &[
             "batch",
             "incarnation",
             "tombstone",
+            "suspension_cursor",
             "outbox",
             "resync",
             "purge",

@@ -45,6 +45,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "lets the checks of shown notifications run, also where none must follow; the clock is paused",
     ),
     (
+        "gateway/tests/edge/suspensions.rs",
+        "the clock is paused, and the end of a suspension is the subject",
+    ),
+    (
         "gateway/tests/edge/grants.rs",
         "the clock is paused, and the age of a grant is the subject",
     ),

@@ -197,6 +197,7 @@ impl Place {
                 ts: Ts(0),
                 skip_publications: false,
                 skip_replies: false,
+                skip_removed: false,
             }),
         }
     }

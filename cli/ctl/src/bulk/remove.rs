@@ -13,7 +13,7 @@ use throng_server_api::UNIX_MS_MIN;
 
 use super::client::Client;
 use super::progress::Progress;
-use super::{BATCH_USERS, GroupArgs};
+use super::{BATCH_USERS, GroupArgs, NoteArgs};
 use crate::api::escape_controls;
 
 /// The arguments of `throng ctl members remove`.
@@ -33,6 +33,11 @@ pub struct RemoveArgs {
     /// Delete their messages of this past duration in the group, such as 30m; at most 24h
     #[arg(long, value_name = "DURATION", requires = "ban", value_parser = parse_deletion_window)]
     delete_messages: Option<Duration>,
+    /// Lock the bans, so that moderators can neither lift nor replace them
+    #[arg(long, requires = "ban")]
+    lock: bool,
+    #[command(flatten)]
+    note: NoteArgs,
     /// List the members who would be removed, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -174,6 +179,12 @@ async fn remove(
             let [seconds, deleted] =
                 [args.ban_for, args.delete_messages].map(|span| span.map(|span| span.as_secs()));
             body["ban"] = json!({ "seconds": seconds, "delete_messages_seconds": deleted });
+        }
+        if args.lock {
+            body["ban"]["locked"] = true.into();
+        }
+        for (name, value) in args.note.fields() {
+            body[name] = value.into();
         }
         let response = client.post::<RemoveResponse>("removals", &body).await?;
         report.removed += response.removed;

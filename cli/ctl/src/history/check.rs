@@ -28,7 +28,7 @@ pub fn canonicalize(mut line: Line) -> Result<Line, String> {
             text(Field::Title, title).and(text(Field::Topic, topic))?;
         }
         Line::Role(role) => {
-            let is_unknown = |name: &&String| Permissions::NAMES.iter().all(|known| known.0 != name.as_str());
+            let is_unknown = |name: &&String| Permissions::named().all(|known| known.0 != name.as_str());
             if let Some(name) = role.permissions.iter().find(is_unknown) {
                 return Err(format!("unknown permission `{name}`"));
             }

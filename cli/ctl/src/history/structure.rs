@@ -205,9 +205,17 @@ impl Line<'_> {
                 self.put(&route("roles", "role"), body).await
             }
             Step::Bans => {
-                let ban_end = self.ban_end(&line["user"]).await?;
-                if line["until_ms"].as_u64().unwrap_or(u64::MAX) > ban_end.unwrap_or_else(datetime::now_ms) {
-                    self.put(&route("bans", "user"), pick(line, &["until_ms"])).await
+                let ban = self.ban(&line["user"]).await?;
+                let end_of = |ban: &Value| ban["until_ms"].as_u64().unwrap_or(u64::MAX);
+                if end_of(line) > ban.as_ref().map_or_else(datetime::now_ms, end_of) {
+                    let mut terms = pick(line, &["until_ms"]);
+                    // A longer ban keeps the lock and the reason of the one that it replaces.
+                    for field in ["locked", "staff", "reason"] {
+                        if let Some(value) = ban.as_ref().and_then(|ban| ban.get(field)) {
+                            terms[field] = value.clone();
+                        }
+                    }
+                    self.put(&route("bans", "user"), terms).await
                 } else {
                     Ok(())
                 }
@@ -302,15 +310,15 @@ impl Line<'_> {
 
     /// Ignores a refusal if the user is banned: a ban wins over the lines that would admit the user.
     async fn ignore_if_banned(&self, user: &Value, result: Result<(), SkipReason>) -> Result<(), SkipReason> {
-        let is_banned = matches!(result, Err(SkipReason::Line(_))) && self.ban_end(user).await?.is_some();
+        let is_banned = matches!(result, Err(SkipReason::Line(_))) && self.ban(user).await?.is_some();
         if is_banned { Ok(()) } else { result }
     }
 
-    /// The end of a user's ban in Unix milliseconds; `u64::MAX` if it is permanent.
-    async fn ban_end(&self, user: &Value) -> Result<Option<u64>, Failure> {
-        let path = self.path(&format!("/bans/{}", escape(text(user))));
-        let ban = self.0.find(&path).await?;
-        Ok(ban.map(|ban| ban["until_ms"].as_u64().unwrap_or(u64::MAX)))
+    /// A user's ban, if it is in effect.
+    async fn ban(&self, user: &Value) -> Result<Option<Value>, Failure> {
+        self.0
+            .find(&self.path(&format!("/bans/{}", escape(text(user)))))
+            .await
     }
 
     async fn put(&self, route: &str, body: Value) -> Result<(), SkipReason> {

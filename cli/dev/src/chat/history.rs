@@ -71,7 +71,7 @@ impl PrefetchedHistory {
 /// A part of a log, up to and including a position.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// Entries in ascending order, including the changes between the messages, except for skipped publications.
+    /// Entries in ascending order, including the changes between the messages, except for the runs that the edge has skipped.
     pub(super) entries: VecDeque<AnnotatedEntry>,
     /// The seqs of the hidden messages among `entries`, and possibly of hidden messages outside that range.
     pub(super) hidden: BTreeSet<Seq>,
@@ -104,7 +104,7 @@ impl History {
             let annotated = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
-                    .history_skipping_publications(group, channel, before, limit)
+                    .history_skipping_removed(group, channel, before, limit)
                     .await
                     .map_err(|error| {
                         sdk::request_failure("the channel cannot be read", channel.as_str(), &error)

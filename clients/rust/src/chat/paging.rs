@@ -1,8 +1,8 @@
-//! Loads the pages of a chat. A page may have only changes or hidden replies, and no message to show.
+//! Loads the pages of a chat. A page may have only changes, removed messages or hidden replies, and no message to show.
 
 use throng_protocol::ids::Seq;
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
-use throng_protocol::message::Direction;
+use throng_protocol::message::{Direction, Hole};
 use throng_protocol::timeline::{Row, Timeline};
 
 use super::state::ChatState;
@@ -17,6 +17,7 @@ const SEARCH_PAGES_MAX: usize = 32;
 const REPLAY_PAGES_MAX: usize = 40;
 
 /// The anchor of the next page, if the first row before or after `from` is a gap. Before 0 is the newest row.
+/// Removed messages do not count.
 fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<Seq> {
     let is_before = direction == Direction::Before;
     let from = match from {
@@ -24,6 +25,11 @@ fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<S
         from => from,
     };
     let mut rows = timeline.rows().filter(|row| match row {
+        Row::Message(entry)
+            if entry.hole == Hole::Recalled.number() || entry.hole == Hole::Deleted.number() =>
+        {
+            false
+        }
         Row::Message(entry) if is_before => entry.seq < from,
         Row::Message(entry) => entry.seq > from,
         Row::NotLoaded(gap) if is_before => gap.after.next() < from,
@@ -86,7 +92,7 @@ impl ChatState {
         Ok(())
     }
 
-    /// Loads pages until the first row before or after `from` is a message.
+    /// Loads pages until a message that is not removed lies before or after `from`, with no gap in between.
     pub(super) async fn search(
         &self,
         from: Seq,
@@ -96,7 +102,7 @@ impl ChatState {
         if self.reads_store(direction) {
             self.search_store(from, direction, hides_replies);
         }
-        // The store may have any number of publications, and only the edge can skip them.
+        // The store may have any number of changes and removed messages, and only the edge can skip them.
         for anchor in self.anchors(from, direction, hides_replies) {
             self.fetch(anchor, direction, hides_replies).await?;
         }

@@ -32,6 +32,7 @@ use crate::client::Client;
 use crate::driver::Key;
 use crate::error::RequestError;
 use crate::presence;
+use crate::resume::SkippedRuns;
 use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
 
 pub(super) use self::pending::is_stored_as;
@@ -446,15 +447,13 @@ impl ChatState {
         hides_replies: bool,
     ) -> Result<(), RequestError> {
         let mut timeline = &self.timeline;
+        let runs = if hides_replies {
+            SkippedRuns::Replies
+        } else {
+            SkippedRuns::Removed
+        };
         self.client
-            .load_into(
-                &self.group,
-                &self.channel,
-                &mut timeline,
-                anchor,
-                direction,
-                hides_replies,
-            )
+            .load_into(&self.group, &self.channel, &mut timeline, anchor, direction, runs)
             .await
     }
 

@@ -411,7 +411,10 @@ impl Driver {
         };
         let code = u16::try_from(*code).ok().and_then(Code::from_number);
         match code {
-            Some(code) if code == Code::TokenInvalid || !self.has_session && code.class() == Class::Fatal => {
+            Some(code)
+                if matches!(code, Code::TokenInvalid | Code::Suspended)
+                    || !self.has_session && code.class() == Class::Fatal =>
+            {
                 ExitReason::Close(
                     CloseReason::Refused {
                         code: Some(code),

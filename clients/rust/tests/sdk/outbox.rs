@@ -580,3 +580,17 @@ async fn the_token_of_another_user_sends_nothing_from_the_store() {
     assert!(phone.world.log(&group, &channel).is_empty());
     assert_eq!(phone.disk.load_unsent().unwrap()[0].first_attempt_ms(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_suspension_closes_the_client_and_the_next_one_sends_its_outbox() {
+    let phone = Phone::new();
+    phone.world.sends.lock().unwrap().refusal = Some(Code::Suspended);
+    let client = phone.start();
+    enqueue(&client, OutgoingMessage::new("later")).await;
+    let is_suspended =
+        |state: &State| matches!(state, State::Closed(reason) if reason.code_name() == "suspended");
+    client.state().wait_for(is_suspended).await.unwrap();
+
+    phone.world.sends.lock().unwrap().refusal = None;
+    assert_eq!(phone.drained(&phone.start()).await, ["later"]);
+}

@@ -95,6 +95,10 @@ pub struct World {
     is_held: AtomicBool,
     /// Set once the channel is hot: subscribers that allow it skip a backlog of more than a page.
     skip_reason: Mutex<Option<SkipReason>>,
+    /// Whether edges serve `skip_removed`. If not, they ignore it.
+    pub skips_removed: AtomicBool,
+    /// The number of reads of history.
+    pub history_reads: AtomicU32,
     /// The number of `Skipped` frames, each counted once the entries after it are written.
     pub skips: watch::Sender<u32>,
     /// The last broadcast: an edge's name, and the frame that it sends to all its clients.
@@ -134,6 +138,8 @@ impl World {
             options: watch::Sender::default(),
             is_held: AtomicBool::new(false),
             skip_reason: Mutex::default(),
+            skips_removed: AtomicBool::new(false),
+            history_reads: AtomicU32::new(0),
             skips: watch::Sender::new(0),
             notice: watch::Sender::new(None),
             dir: tempfile::tempdir().unwrap(),
@@ -455,10 +461,7 @@ impl Connection {
                 }
                 self.answer(Done { request: m.request }).await;
             }
-            Message::History(m) => {
-                let prev = self.prev(&m);
-                self.page(m.request, m.group, m.channel, prev, m.ts).await;
-            }
+            Message::History(m) => self.history(m).await,
             Message::Sync(m) => self.sync(m).await,
             Message::Kick(m) => self.fenced(m.request, m.user, None).await,
             Message::Mute(m) => self.fenced(m.request, m.user, Some(m.until_ms)).await,

@@ -318,3 +318,76 @@ async fn the_diffs_of_fast_and_slow_readers_always_add_up_to_the_snapshot() {
         client.close().await;
     }
 }
+
+/// Appends `count` messages, and then recalls them.
+fn raid(world: &World, count: usize) {
+    let (group, channel) = names();
+    let head = world.log(&group, &channel).len();
+    world.append(&group, &channel, count, 10);
+    (head + 1..=head + count).for_each(|seq| world.recall(Seq(seq as u64)));
+}
+
+/// Waits until the chat is current and has these messages with content. Returns its gaps.
+async fn until_content(chat: &Chat, expected: &[u64]) -> Vec<throng_client::Gap> {
+    let has_content = |timeline: &throng_client::Timeline| {
+        let messages = timeline.messages().filter(|entry| entry.hole == 0);
+        messages.map(|entry| entry.seq.0).eq(expected.iter().copied())
+    };
+    while !(chat.with_timeline(has_content) && chat.is_current()) {
+        timeout(Duration::from_secs(60), chat.changed())
+            .await
+            .expect("an update in time")
+            .unwrap();
+    }
+    chat.with_timeline(throng_client::Timeline::unloaded_gaps)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_reaches_the_messages_before_3000_deletions_within_three_requests() {
+    for has_later_message in [false, true] {
+        let ((world, client), (group, channel)) = (connect(3).await, names());
+        world.skips_removed.store(true, Ordering::SeqCst);
+        raid(&world, 3_000);
+        world.append(&group, &channel, usize::from(has_later_message), 10);
+        let chat = client.chat(&group, &channel).unwrap();
+        let mut expected = vec![1, 2, 3];
+        if has_later_message {
+            chat.load_older(until_content(&chat, &[6_004]).await[0])
+                .await
+                .unwrap();
+            expected.push(6_004);
+        }
+        assert_eq!(until_content(&chat, &expected).await, []);
+        assert!(world.history_reads.load(Ordering::SeqCst) <= 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_pages_through_placeholders_on_an_edge_that_does_not_skip() {
+    let ((world, client), (group, channel)) = (connect(10).await, names());
+    raid(&world, 100);
+    let chat = client.chat(&group, &channel).unwrap();
+    assert_eq!(until_content(&chat, &Vec::from_iter(1..=10)).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_skipped_run_leaves_no_gap_in_either_direction_and_its_deletions_apply() {
+    for later in [0, 10] {
+        let ((world, client), (group, channel)) = (connect(3).await, names());
+        world.skips_removed.store(true, Ordering::SeqCst);
+        let chat = client.chat(&group, &channel).unwrap();
+        until_content(&chat, &[1, 2, 3]).await;
+        world.hold();
+        raid(&world, 1_500);
+        world.recall(Seq(2));
+        raid(&world, 1_500);
+        world.append(&group, &channel, later, 10);
+        world.release(SkipReason::Slow);
+        let expected = Vec::from_iter([1, 3].into_iter().chain((6_005..).take(later)));
+        if let [gap] = until_content(&chat, &expected).await[..] {
+            chat.load_newer(gap).await.unwrap();
+        }
+        assert_eq!(until_content(&chat, &expected).await, []);
+        assert!(world.history_reads.load(Ordering::SeqCst) <= 3);
+    }
+}

@@ -111,7 +111,7 @@ extension Client {
     /// Mutes a user for a number of seconds; 0 unmutes.
     @available(*, deprecated, message: "use mute(user:group:for:) or unmute(user:group:)")
     public func mute(_ group: String, _ user: String, seconds: UInt64) async throws {
-        try await submit(.mute(user: user, durationMs: min(seconds, .max / 1000) * 1000), group)
+        try await submit(.mute(user: user, durationMs: min(seconds, .max / 1000) * 1000, reason: ""), group)
     }
 }
 

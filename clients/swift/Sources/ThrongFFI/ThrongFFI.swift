@@ -4225,26 +4225,20 @@ public func FfiConverterTypeBanTerms_lower(_ value: BanTerms) -> RustBuffer {
  * A ban that is in effect.
  */
 public struct BannedUser: Equatable, Hashable {
-    /**
-     * The user's name.
-     */
     public let user: String
-    /**
-     * The end of the ban in Unix milliseconds, unless it is permanent.
-     */
     public let untilMs: UInt64?
+    public let by: String?
+    public let reason: String
+    public let isLocked: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The user's name.
-         */user: String, 
-        /**
-         * The end of the ban in Unix milliseconds, unless it is permanent.
-         */untilMs: UInt64?) {
+    public init(user: String, untilMs: UInt64?, by: String?, reason: String, isLocked: Bool) {
         self.user = user
         self.untilMs = untilMs
+        self.by = by
+        self.reason = reason
+        self.isLocked = isLocked
     }
 
     
@@ -4264,13 +4258,19 @@ public struct FfiConverterTypeBannedUser: FfiConverterRustBuffer {
         return
             try BannedUser(
                 user: FfiConverterString.read(from: &buf), 
-                untilMs: FfiConverterOptionUInt64.read(from: &buf)
+                untilMs: FfiConverterOptionUInt64.read(from: &buf), 
+                by: FfiConverterOptionString.read(from: &buf), 
+                reason: FfiConverterString.read(from: &buf), 
+                isLocked: FfiConverterBool.read(from: &buf)
         )
     }
 
     public static func write(_ value: BannedUser, into buf: inout [UInt8]) {
         FfiConverterString.write(value.user, into: &buf)
         FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+        FfiConverterOptionString.write(value.by, into: &buf)
+        FfiConverterString.write(value.reason, into: &buf)
+        FfiConverterBool.write(value.isLocked, into: &buf)
     }
 }
 
@@ -8633,42 +8633,26 @@ public func FfiConverterTypeRegistration_lower(_ value: Registration) -> RustBuf
  * The open report of a message.
  */
 public struct ReportedMessage: Equatable, Hashable {
-    /**
-     * The message's channel.
-     */
     public let channel: String
-    /**
-     * The message's position.
-     */
     public let place: Place
-    /**
-     * The time of the first report, in Unix milliseconds.
-     */
     public let reportedMs: UInt64
-    /**
-     * The name of each recorded reporter's reason.
-     */
     public let reasons: [String]
+    public let sender: String?
+    public let versions: [ReportedVersion]
+    public let contentType: String
+    public let attachments: [Attachment]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The message's channel.
-         */channel: String, 
-        /**
-         * The message's position.
-         */place: Place, 
-        /**
-         * The time of the first report, in Unix milliseconds.
-         */reportedMs: UInt64, 
-        /**
-         * The name of each recorded reporter's reason.
-         */reasons: [String]) {
+    public init(channel: String, place: Place, reportedMs: UInt64, reasons: [String], sender: String?, versions: [ReportedVersion], contentType: String, attachments: [Attachment]) {
         self.channel = channel
         self.place = place
         self.reportedMs = reportedMs
         self.reasons = reasons
+        self.sender = sender
+        self.versions = versions
+        self.contentType = contentType
+        self.attachments = attachments
     }
 
     
@@ -8690,7 +8674,11 @@ public struct FfiConverterTypeReportedMessage: FfiConverterRustBuffer {
                 channel: FfiConverterString.read(from: &buf), 
                 place: FfiConverterTypePlace.read(from: &buf), 
                 reportedMs: FfiConverterUInt64.read(from: &buf), 
-                reasons: FfiConverterSequenceString.read(from: &buf)
+                reasons: FfiConverterSequenceString.read(from: &buf), 
+                sender: FfiConverterOptionString.read(from: &buf), 
+                versions: FfiConverterSequenceTypeReportedVersion.read(from: &buf), 
+                contentType: FfiConverterString.read(from: &buf), 
+                attachments: FfiConverterSequenceTypeAttachment.read(from: &buf)
         )
     }
 
@@ -8699,6 +8687,10 @@ public struct FfiConverterTypeReportedMessage: FfiConverterRustBuffer {
         FfiConverterTypePlace.write(value.place, into: &buf)
         FfiConverterUInt64.write(value.reportedMs, into: &buf)
         FfiConverterSequenceString.write(value.reasons, into: &buf)
+        FfiConverterOptionString.write(value.sender, into: &buf)
+        FfiConverterSequenceTypeReportedVersion.write(value.versions, into: &buf)
+        FfiConverterString.write(value.contentType, into: &buf)
+        FfiConverterSequenceTypeAttachment.write(value.attachments, into: &buf)
     }
 }
 
@@ -8715,6 +8707,67 @@ public func FfiConverterTypeReportedMessage_lift(_ buf: RustBuffer) throws -> Re
 #endif
 public func FfiConverterTypeReportedMessage_lower(_ value: ReportedMessage) -> RustBuffer {
     return FfiConverterTypeReportedMessage.lower(value)
+}
+
+
+/**
+ * A message's body at the time of a report.
+ */
+public struct ReportedVersion: Equatable, Hashable {
+    public let reportedMs: UInt64
+    public let body: Data
+    public let isTruncated: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(reportedMs: UInt64, body: Data, isTruncated: Bool) {
+        self.reportedMs = reportedMs
+        self.body = body
+        self.isTruncated = isTruncated
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ReportedVersion: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeReportedVersion: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ReportedVersion {
+        return
+            try ReportedVersion(
+                reportedMs: FfiConverterUInt64.read(from: &buf), 
+                body: FfiConverterData.read(from: &buf), 
+                isTruncated: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ReportedVersion, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.reportedMs, into: &buf)
+        FfiConverterData.write(value.body, into: &buf)
+        FfiConverterBool.write(value.isTruncated, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReportedVersion_lift(_ buf: RustBuffer) throws -> ReportedVersion {
+    return try FfiConverterTypeReportedVersion.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReportedVersion_lower(_ value: ReportedVersion) -> RustBuffer {
+    return FfiConverterTypeReportedVersion.lower(value)
 }
 
 
@@ -9883,14 +9936,8 @@ public func FfiConverterTypeUploadRequest_lower(_ value: UploadRequest) -> RustB
 
 public enum Anchor: Equatable, Hashable {
     
-    /**
-     * A sequence number.
-     */
     case seq(seq: UInt64
     )
-    /**
-     * A time in Unix milliseconds.
-     */
     case time(tsMs: UInt64
     )
 
@@ -10194,131 +10241,50 @@ public func FfiConverterTypeCancelOutcome_lower(_ value: CancelOutcome) -> RustB
 
 public enum ChannelCommand: Equatable, Hashable {
     
-    /**
-     * Creates the channel.
-     */
     case create
-    /**
-     * Sends a message. Reply: `Stored`.
-     */
     case send(outgoing: Outgoing
     )
-    /**
-     * Looks up the entry that the user stored under an idempotency key. Reply: `FoundPlace`.
-     */
     case querySend(id: UInt64
     )
-    /**
-     * Reads a page before or after `anchor` (exclusive); before seq 0, the newest. Reply: `FoundEntries`.
-     */
     case history(anchor: Anchor, after: Bool, limit: UInt32
     )
-    /**
-     * Reads the entries after a position. Reply: `FoundEntries`.
-     */
     case syncAfter(place: Place, limit: UInt32
     )
-    /**
-     * Reads the entries after a time. Reply: `FoundEntries`.
-     */
     case syncAfterTime(tsMs: UInt64, limit: UInt32
     )
-    /**
-     * Reads messages by ascending sequence number. Reply: `FoundEntries`.
-     */
     case messages(epoch: UInt32, seqs: [UInt64]
     )
-    /**
-     * Reads the messages in `first..=last` that have changed after the entry `since`. Reply: `FoundEntries`.
-     */
     case changes(first: Place, last: UInt64, since: UInt64
     )
-    /**
-     * Reads the blocks in `first..=last` that have changed after the entry `since`. Reply: `FoundVersions`.
-     */
     case versions(first: Place, last: UInt64, since: UInt64
     )
-    /**
-     * Sends a typing indicator, at most every 3 s.
-     */
     case typing
-    /**
-     * Hides messages from this user, permanently.
-     */
     case hide(epoch: UInt32, seqs: [UInt64]
     )
-    /**
-     * Lists all messages that the user has hidden. Reply: `FoundHidden`.
-     */
     case hidden
-    /**
-     * Advances the read position.
-     */
     case markRead(place: Place
     )
-    /**
-     * Marks the messages after `place` as unread.
-     */
     case markUnread(place: Place
     )
-    /**
-     * Pins the channel to the top of the list, or unpins it.
-     */
     case pin(pinned: Bool
     )
-    /**
-     * Hides the channel from the list until it has a message after `up_to`.
-     */
     case hideChannel(upTo: Place
     )
-    /**
-     * Returns the channel to the list.
-     */
     case unhideChannel
-    /**
-     * Saves a draft for all devices; an empty body deletes it.
-     */
     case keepDraft(body: Data
     )
-    /**
-     * Reads the saved draft. Reply: `FoundDraft`.
-     */
     case readDraft
-    /**
-     * Reads the title and topic. Reply: `FoundHeading`.
-     */
     case readProfile
-    /**
-     * Sets the given fields; an empty text clears one.
-     */
     case setProfile(title: String?, topic: String?
     )
-    /**
-     * Reads the user's reactions to messages, and omits those without any. Reply: `FoundOwnReactions`.
-     */
     case readOwnReactions(epoch: UInt32, seqs: [UInt64]
     )
-    /**
-     * Reads a page of the roots of threads, latest reply first, starting with 0. Reply: `FoundIndexed`.
-     */
     case readThreads(before: UInt64, limit: UInt32
     )
-    /**
-     * Reads all pinned messages, latest pin first. Reply: `FoundIndexed`.
-     */
     case readPins
-    /**
-     * Reads how far the other members have read. Reply: `FoundReceipts`.
-     */
     case readReceipts
-    /**
-     * Starts an upload, or completes it after the `PUT`. Reply: `FoundUpload`, or `Done` once the file is stored.
-     */
     case prepareUpload(id: UInt64, size: UInt64, mediaType: String
     )
-    /**
-     * Puts a message and copies of its files into the outbox. Reply: `Enqueued`.
-     */
     case enqueue(outgoing: Outgoing, files: [LocalFile]
     )
 
@@ -10678,150 +10644,56 @@ public func FfiConverterTypeChatRow_lower(_ value: ChatRow) -> RustBuffer {
 
 public enum Command: Equatable, Hashable {
     
-    /**
-     * A command for a group.
-     */
     case inGroup(group: String, command: GroupCommand
     )
-    /**
-     * A command for a channel.
-     */
     case inChannel(group: String, channel: String, command: ChannelCommand
     )
-    /**
-     * A command for the message at `target`.
-     */
     case onMessage(group: String, channel: String, target: Place, command: MessageCommand
     )
-    /**
-     * Lists all of the user's groups. Reply: `Names`.
-     */
     case groups
-    /**
-     * Reads the unread counts of all groups. Reply: `GroupCounts`.
-     */
     case unreadGroups
-    /**
-     * Syncs the channel list and marks everything in it as read.
-     */
     case markAllRead
-    /**
-     * Reads profiles through the cache; users without one are omitted. Reply: `FoundProfiles`.
-     */
     case profiles(users: [String]
     )
-    /**
-     * Sets the given fields of the user's own profile; an empty text clears one.
-     */
     case setProfile(displayName: String?, avatarUrl: String?, data: String?
     )
-    /**
-     * A command for the notification settings of a channel, a group, or without either the global ones.
-     */
     case notify(group: String?, channel: String?, command: NotifyCommand
     )
-    /**
-     * Sets or removes the user's quiet hours.
-     */
     case setQuietHours(hours: QuietHours?
     )
-    /**
-     * Registers this installation.
-     */
     case registerDevice(registration: Registration
     )
-    /**
-     * Removes this installation's registration, before a sign-out.
-     */
     case unregister
-    /**
-     * Lists the user's devices. Reply: `FoundDevices`.
-     */
     case devices
-    /**
-     * Removes a device of the user.
-     */
     case removeDevice(name: String
     )
-    /**
-     * Reports user input, or that the app is no longer visible. Complete when it is submitted.
-     */
     case setActive(active: Bool
     )
-    /**
-     * Finds the obsolete ones among shown notifications, and reads the badge count. Reply: `Reviewed`, with their indexes.
-     */
     case reviewNotifications(shown: [ShownMessage]
     )
-    /**
-     * Creates or finds the direct chat with a user. Reply: `Names`, with its group and its channel.
-     */
     case openDirect(user: String
     )
-    /**
-     * Blocks or unblocks a user.
-     */
     case setBlock(user: String, blocked: Bool
     )
-    /**
-     * Lists the blocked users. Reply: `Names`.
-     */
     case blocked
-    /**
-     * Sets whether the user gives and sees read receipts; without `sharing`, only reads that. Reply: `FoundSharing`.
-     */
     case shareReceipts(sharing: Bool?
     )
-    /**
-     * Reads a page of a group's messages that match a query. Reply: `FoundHits`.
-     */
     case search(group: String, query: SearchQuery
     )
-    /**
-     * Gives pending messages a few seconds, and then releases the socket and the store.
-     */
     case background
-    /**
-     * Reconnects immediately.
-     */
     case foreground
-    /**
-     * Migrates the connection, or reconnects a WebSocket.
-     */
     case networkChanged
-    /**
-     * Stops or resumes all attempts to connect.
-     */
     case setNetworkAvailable(available: Bool
     )
-    /**
-     * Holds a connection until no message is pending, the timeout has passed or the call is released. Reply: `Counted`, with the
-     * number still pending.
-     */
     case flush(timeoutMs: UInt64
     )
-    /**
-     * Sends a failed message of the outbox again. Reply: `Retried`.
-     */
     case retrySend(id: UInt64
     )
-    /**
-     * Removes a message from the outbox. Reply: `Cancelled`.
-     */
     case cancelSend(id: UInt64
     )
-    /**
-     * Reads a profile from the local store alone. Reply: `FoundProfiles`.
-     */
     case storedProfile(user: String
     )
-    /**
-     * Empties the store of a closed client, as the last step of a sign-out. It logs a failure, and leaves an empty file.
-     */
     case clearStore
-    /**
-     * Closes the client, and deletes its store with all side files.
-     */
     case eraseStore
 
 
@@ -11590,106 +11462,40 @@ public func FfiConverterTypeGoneReason_lower(_ value: GoneReason) -> RustBuffer 
 
 public enum GroupCommand: Equatable, Hashable {
     
-    /**
-     * Creates the group. Idempotent for its creator.
-     */
     case create
-    /**
-     * Joins the group.
-     */
     case join
-    /**
-     * Leaves the group.
-     */
     case leave
-    /**
-     * Lists all channels that the user can access. Reply: `FoundChannels`.
-     */
     case listChannels
-    /**
-     * Reads the user's permissions and roles. Reply: `FoundRights`.
-     */
     case readRights
-    /**
-     * Removes a user. Reply: `Fenced`.
-     */
-    case kick(user: String
+    case kick(user: String, reason: String
     )
-    /**
-     * Mutes a user. Reply: `Fenced`.
-     */
-    case mute(user: String, durationMs: UInt64
+    case mute(user: String, durationMs: UInt64, reason: String
     )
-    /**
-     * Ends a user's mute. Reply: `Fenced`.
-     */
     case unmute(user: String
     )
-    /**
-     * Sends a signal to the subscribers of one channel or of any, or only to `users` if there are any.
-     */
     case sendSignal(channel: String?, contentType: String, body: Data, users: [String], lowPriority: Bool
     )
-    /**
-     * Reads a page of the user's mentions, starting with an empty cursor. Reply: `FoundMentions`.
-     */
     case readMentions(cursor: String, onlyNew: Bool, limit: UInt32
     )
-    /**
-     * Reads the unread counts of all channels. Reply: `ChannelCounts`.
-     */
     case unreadChannels
-    /**
-     * Reads a page of the members of the group or of a private channel. Reply: `FoundMembers`.
-     */
     case members(channel: String?, cursor: String?, limit: UInt32
     )
-    /**
-     * Looks up members by name; other users are omitted. Reply: `NamedMembers`.
-     */
     case findMembers(users: [String]
     )
-    /**
-     * Checks whether members are online. Reply: `FoundOnline`, in the order of `users`.
-     */
     case readOnline(users: [String]
     )
-    /**
-     * Counts the members. Reply: `Counted`.
-     */
     case memberCount
-    /**
-     * Reads the title and topic. Reply: `FoundHeading`.
-     */
     case readProfile
-    /**
-     * Sets the given fields; an empty text clears one.
-     */
     case setProfile(title: String?, topic: String?
     )
-    /**
-     * Bans a user. Reply: `Fenced`.
-     */
-    case ban(user: String, terms: BanTerms
+    case ban(user: String, terms: BanTerms, reason: String
     )
-    /**
-     * Lifts a ban.
-     */
     case unban(user: String
     )
-    /**
-     * Lists up to `limit` bans; with 0, all. Reply: `FoundBans`.
-     */
     case readBans(limit: UInt32
     )
-    /**
-     * Lists up to `limit` open reports; with 0, all. Reply: `FoundReports`.
-     */
-    case readReports(limit: UInt32
+    case readReports(limit: UInt32, reasons: [String], sender: String?
     )
-    /**
-     * Reads the only reactions that the group allows, if it restricts them. Reply: `FoundAllowedReactions`.
-     */
     case readAllowedReactions
 
 
@@ -11722,10 +11528,10 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         
         case 5: return .readRights
         
-        case 6: return .kick(user: try FfiConverterString.read(from: &buf)
+        case 6: return .kick(user: try FfiConverterString.read(from: &buf), reason: try FfiConverterString.read(from: &buf)
         )
         
-        case 7: return .mute(user: try FfiConverterString.read(from: &buf), durationMs: try FfiConverterUInt64.read(from: &buf)
+        case 7: return .mute(user: try FfiConverterString.read(from: &buf), durationMs: try FfiConverterUInt64.read(from: &buf), reason: try FfiConverterString.read(from: &buf)
         )
         
         case 8: return .unmute(user: try FfiConverterString.read(from: &buf)
@@ -11755,7 +11561,7 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case 17: return .setProfile(title: try FfiConverterOptionString.read(from: &buf), topic: try FfiConverterOptionString.read(from: &buf)
         )
         
-        case 18: return .ban(user: try FfiConverterString.read(from: &buf), terms: try FfiConverterTypeBanTerms.read(from: &buf)
+        case 18: return .ban(user: try FfiConverterString.read(from: &buf), terms: try FfiConverterTypeBanTerms.read(from: &buf), reason: try FfiConverterString.read(from: &buf)
         )
         
         case 19: return .unban(user: try FfiConverterString.read(from: &buf)
@@ -11764,7 +11570,7 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case 20: return .readBans(limit: try FfiConverterUInt32.read(from: &buf)
         )
         
-        case 21: return .readReports(limit: try FfiConverterUInt32.read(from: &buf)
+        case 21: return .readReports(limit: try FfiConverterUInt32.read(from: &buf), reasons: try FfiConverterSequenceString.read(from: &buf), sender: try FfiConverterOptionString.read(from: &buf)
         )
         
         case 22: return .readAllowedReactions
@@ -11797,15 +11603,17 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(5))
         
         
-        case let .kick(user):
+        case let .kick(user,reason):
             writeInt(&buf, Int32(6))
             FfiConverterString.write(user, into: &buf)
+            FfiConverterString.write(reason, into: &buf)
             
         
-        case let .mute(user,durationMs):
+        case let .mute(user,durationMs,reason):
             writeInt(&buf, Int32(7))
             FfiConverterString.write(user, into: &buf)
             FfiConverterUInt64.write(durationMs, into: &buf)
+            FfiConverterString.write(reason, into: &buf)
             
         
         case let .unmute(user):
@@ -11864,10 +11672,11 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             FfiConverterOptionString.write(topic, into: &buf)
             
         
-        case let .ban(user,terms):
+        case let .ban(user,terms,reason):
             writeInt(&buf, Int32(18))
             FfiConverterString.write(user, into: &buf)
             FfiConverterTypeBanTerms.write(terms, into: &buf)
+            FfiConverterString.write(reason, into: &buf)
             
         
         case let .unban(user):
@@ -11880,9 +11689,11 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             FfiConverterUInt32.write(limit, into: &buf)
             
         
-        case let .readReports(limit):
+        case let .readReports(limit,reasons,sender):
             writeInt(&buf, Int32(21))
             FfiConverterUInt32.write(limit, into: &buf)
+            FfiConverterSequenceString.write(reasons, into: &buf)
+            FfiConverterOptionString.write(sender, into: &buf)
             
         
         case .readAllowedReactions:
@@ -12012,84 +11823,34 @@ public func FfiConverterTypeLogLevel_lower(_ value: LogLevel) -> RustBuffer {
 
 public enum MessageCommand: Equatable, Hashable {
     
-    /**
-     * Replaces the body, and the mentions if they are given.
-     */
     case modify(body: Data, mentions: Mentions?
     )
-    /**
-     * Recalls the message.
-     */
     case recall
-    /**
-     * Deletes the message for everyone.
-     */
     case delete
-    /**
-     * Sets and removes key-value extensions.
-     */
     case expand(set: [String: String], remove: [String]
     )
-    /**
-     * Stores the user's reaction as an extension key. `AddReaction` supersedes it.
-     */
     case react(reaction: String
     )
-    /**
-     * Removes the key that `React` has set.
-     */
     case unreact(reaction: String
     )
-    /**
-     * Reads all key-value extensions. Reply: `FoundExpansion`.
-     */
     case readExpansion
-    /**
-     * Reports the message, with the name of a reason such as `spam`. Reply: `Done`.
-     */
     case report(reason: String
     )
-    /**
-     * Closes the message's report. Reply: `Done`.
-     */
     case closeReport
-    /**
-     * Adds the user's reaction. Reply: `Done`.
-     */
     case addReaction(reaction: String
     )
-    /**
-     * Removes the user's reaction. Reply: `Done`.
-     */
     case removeReaction(reaction: String
     )
-    /**
-     * Removes one reaction of all users. Reply: `Done`.
-     */
     case clearReaction(reaction: String
     )
-    /**
-     * Reads a page of the users who have added a reaction. Reply: `FoundReactors`, whose `next` is the next cursor.
-     */
     case readReactors(reaction: String, cursor: UInt64?, limit: UInt32
     )
-    /**
-     * Pins the message for all readers. Reply: `Done`.
-     */
     case pinMessage
-    /**
-     * Unpins the message. Reply: `Done`.
-     */
     case unpinMessage
-    /**
-     * Reads a page of the message's replies before or after `anchor`, starting with 0. Reply: `FoundIndexed`.
-     */
     case readThread(anchor: UInt64, after: Bool, limit: UInt32
     )
-    /**
-     * Reads download URLs for the attachments and their thumbnails. Reply: `FoundFiles`.
-     */
-    case readFiles
+    case readFiles(reported: Bool
+    )
 
 
 
@@ -12153,7 +11914,8 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         case 16: return .readThread(anchor: try FfiConverterUInt64.read(from: &buf), after: try FfiConverterBool.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
         )
         
-        case 17: return .readFiles
+        case 17: return .readFiles(reported: try FfiConverterBool.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -12243,9 +12005,10 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
             FfiConverterUInt32.write(limit, into: &buf)
             
         
-        case .readFiles:
+        case let .readFiles(reported):
             writeInt(&buf, Int32(17))
-        
+            FfiConverterBool.write(reported, into: &buf)
+            
         }
     }
 }
@@ -15572,6 +15335,31 @@ fileprivate struct FfiConverterSequenceTypeReportedMessage: FfiConverterRustBuff
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeReportedMessage.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeReportedVersion: FfiConverterRustBuffer {
+    typealias SwiftType = [ReportedVersion]
+
+    public static func write(_ value: [ReportedVersion], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeReportedVersion.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [ReportedVersion] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [ReportedVersion]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeReportedVersion.read(from: &buf))
         }
         return seq
     }

@@ -1,7 +1,10 @@
 //! Bans (§4.11).
 use super::groups::{grant, on_group, outsider_is_rejected, pair, pipeline, solo, sorted};
 use super::limits::{exhaust, once};
+use super::messaging::faults::set;
+use super::messaging::reactions::{ADD, react};
 use super::moderation::fence;
+use super::reports::report;
 use crate::prelude::*;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -21,6 +24,19 @@ pub const FAULTS: &[Rewrite] = &[
             frame.set("until_ms", 0);
         }
     }),
+    Rewrite::fault("BN-4.11-M9/", "a cleanup leaves keys", |frame, _| {
+        set(frame, "Page", "entries.0.keys", ["honest", "spam"])
+    }),
+    Rewrite::fault("BN-4.11-M10/", "the reason is dropped", |frame, _| {
+        set(frame, "Ban", "reason", "")
+    }),
+    Rewrite::fault("BN-4.11-M11/", "a lock has no effect", |frame, _| {
+        if frame.error() == Some("forbidden") {
+            *frame = frame!(Done {
+                request: frame["request"]
+            });
+        }
+    }),
 ];
 
 pub fn cases(cases: &mut Cases) {
@@ -34,6 +50,12 @@ pub fn cases(cases: &mut Cases) {
     cases.server("BN-4.11-M6/replace-and-lift", replace_and_lift);
     cases.server("BN-4.11-M7/more-than-a-page", more_than_a_page);
     cases.server("BN-4.11-M8/deletes-in-every-channel", deletes_in_every_channel);
+    cases.server(
+        "BN-4.11-M9/removes-keys-reactions-and-reports",
+        removes_keys_reactions_and_reports,
+    );
+    cases.server("BN-4.11-M10/actor-and-reason", actor_and_reason);
+    cases.server("BN-4.11-M11/locked-ban", locked_ban);
     cases.server("RL-8.2-M3/ban-is-exempt", ban_is_exempt);
 }
 
@@ -200,6 +222,61 @@ fn deletes_in_every_channel(t: &Server) -> Check {
         t.fields(THIS, &alice.history(&channel)?.to_value(), log.to_value())?;
     }
     Ok(())
+}
+
+fn removes_keys_reactions_and_reports(t: &Server) -> Check {
+    let (alice, bob, carol) = (t.user("alice")?, t.user("bob")?, t.user("carol")?);
+    let room = t.room(&alice, &[&bob, &carol])?;
+    let (first, second) = (carol.post(&room, "first")?, carol.post(&room, "second")?);
+    let expand = |key: &str| room.change(5, &first).with("keys", [key]).with("values", ["1"]);
+    for request in [
+        expand("spam"),
+        expand("honest"),
+        report(&room, &first),
+        report(&room, &second),
+    ] {
+        bob.ok(request)?;
+    }
+    carol.ok(expand("honest"))?;
+    alice.ok(report(&room, &second).with("reason", 2))?;
+    for (session, reaction) in [(&bob, "👎"), (&carol, "👍")] {
+        session.ok(room.at(react(&first, reaction, ADD)))?;
+    }
+    alice.ok(ban(&room, &bob.user).with("delete_messages_s", HOUR_MS / 1000))?;
+    let message = table! { keys: ["honest"], reactions: ["👍"] };
+    let queue = table! { reports: [table! { seq: second["seq"], reasons: [2] }] };
+    t.eventually(THIS, "only the keys, reactions and reports of others", || {
+        let page = alice.ok(room.at(frame!(History { limit: 1 })))?;
+        Ok(
+            (page["entries.0"].has(&message) && alice.ok(room.at(frame!(ReadReports)))?.has(&queue))
+                .then_some(()),
+        )
+    })
+}
+
+fn actor_and_reason(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    grant(t, &room, &bob, &["kick"])?;
+    for (moderator, reason) in [(&alice, "spam"), (&bob, "")] {
+        moderator.ok(ban(&room, &t.name("carol")).with("reason", reason))?;
+        let expected = [table! { by: moderator.user, reason, locked: false }];
+        t.fields(THIS, &listed(&alice, &room)?, expected.to_value())?;
+    }
+    Ok(())
+}
+
+fn locked_ban(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    alice.require(frame!(Ban).kind())?;
+    on_group(t, &room, "ban_user", json!({ "user": bob.user, "locked": true }))?;
+    alice.rejected(THIS, room.at(frame!(Unban { user: bob.user })), "forbidden")?;
+    alice.rejected(
+        THIS,
+        ban(&room, &bob.user).with("until_ms", now_ms() + HOUR_MS),
+        "forbidden",
+    )?;
+    let expected = [table! { until_ms: 0, by: "", locked: true }];
+    t.fields(THIS, &listed(&alice, &room)?, expected.to_value())
 }
 
 fn ban_is_exempt(t: &Server) -> Check {

@@ -2,6 +2,7 @@
 use serde_json::Value as Json;
 
 use super::groups::{on_channel, solo};
+use super::messaging::reactions::{ADD, react};
 use crate::prelude::*;
 
 /// Longer than an edge may take to respond (§4.1).
@@ -16,6 +17,11 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("FI-5.14-M4/", "the hook's reason is dropped", |frame, _| {
         if frame.error() == Some("rejected") {
             frame.set("message", "rejected");
+        }
+    }),
+    Rewrite::fault("FI-5.14-M10/", "reactions are not reviewed", |frame, _| {
+        if frame.is("React") {
+            frame.set("reaction", "👍");
         }
     }),
     Rewrite::fault("FI-5.14-M6/", "under_review is fatal", |frame, _| {
@@ -41,6 +47,10 @@ pub fn cases(cases: &mut Cases) {
         .also(&["FI-5.14-M5", "FI-5.14-M7"]);
     cases.server("FI-5.14-M6/slow-hook", slow_hook);
     cases.server("FI-5.14-M8/names-and-titles", names_and_titles);
+    cases.server(
+        "FI-5.14-M10/hook-reviews-free-text-reactions",
+        hook_reviews_reactions,
+    );
 }
 
 /// Selects a list that rejects and one that masks.
@@ -194,6 +204,22 @@ fn verdicts(t: &Server) -> Check {
 
     let log = ["allowed", "rewritten", "fails open"].map(|body| table! { body });
     t.fields(THIS, &alice.history(&room)?.to_value(), log.to_value())
+}
+
+fn hook_reviews_reactions(t: &Server) -> Check {
+    let t = &t.own_app()?;
+    let (alice, room) = solo(t)?;
+    let ack = alice.post(&room, "text")?;
+    select_hook(
+        t,
+        &json!({ "action": "reject", "reason": "no links" }),
+        "reject",
+        0,
+    )?;
+    let error = alice.rejected(THIS, room.at(react(&ack, "spam.example", ADD)), "rejected")?;
+    t.fields(THIS, &error, table! { message: "no links" })?;
+    let reacted = alice.accepted(THIS, room.at(react(&ack, "👍", ADD)))?;
+    t.fields(THIS, &reacted, table! { revision: 1 })
 }
 
 fn slow_hook(t: &Server) -> Check {

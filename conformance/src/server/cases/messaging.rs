@@ -14,7 +14,7 @@ macro_rules! scenes {
 mod audience;
 mod bounds;
 mod changes;
-mod faults;
+pub mod faults;
 pub mod files;
 mod hiding;
 mod mentions;

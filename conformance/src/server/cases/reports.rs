@@ -1,6 +1,7 @@
 //! Reports of messages (§4.12).
 use super::access::private;
-use super::groups::{grant, outsider_is_rejected, pair, solo};
+use super::groups::{grant, outsider_is_rejected, pair};
+use super::messaging::faults::set;
 use super::moderation::fence;
 use crate::prelude::*;
 
@@ -24,6 +25,12 @@ pub const FAULTS: &[Rewrite] = &[
             }));
         }
     }),
+    Rewrite::fault("RP-4.12-M7/", "the evidence follows edits", |frame, _| {
+        set(frame, "Reports", "reports.0.versions.0.body", "third")
+    }),
+    Rewrite::fault("RP-4.12-M8/", "the sender is ignored", |frame, _| {
+        set(frame, "ReadReports", "sender", "")
+    }),
 ];
 
 pub fn cases(cases: &mut Cases) {
@@ -33,9 +40,14 @@ pub fn cases(cases: &mut Cases) {
     cases.server("RP-4.12-M4/only-readable-reports", only_readable_reports);
     cases.server("RP-4.12-M5/close-and-reopen", close_and_reopen);
     cases.server("RP-4.12-M6/removal-closes", removal_closes);
+    cases.server(
+        "RP-4.12-M7/evidence-survives-the-sender",
+        evidence_survives_the_sender,
+    );
+    cases.server("RP-4.12-M8/filters", filters);
 }
 
-fn report(room: &Room, ack: &Value) -> Frame {
+pub fn report(room: &Room, ack: &Value) -> Frame {
     room.at(frame!(Report {
         epoch: ack["epoch"],
         seq: ack["seq"],
@@ -52,9 +64,13 @@ fn close(room: &Room, ack: &Value) -> Frame {
 
 /// Asserts the reports of all pages.
 fn lists(t: &Server, moderator: &Session, room: &Room, expected: &[Value]) -> Check {
+    selects(t, moderator, &room.at(frame!(ReadReports)), expected)
+}
+
+fn selects(t: &Server, moderator: &Session, request: &Frame, expected: &[Value]) -> Check {
     let (mut reports, mut cursor) = (Vec::new(), String::new());
     loop {
-        let page = moderator.accepted(THIS, room.at(frame!(ReadReports { cursor })))?;
+        let page = moderator.accepted(THIS, request.clone().with("cursor", &cursor))?;
         reports.extend_from_slice(page.list("reports"));
         cursor = page.str("next").to_owned();
         if cursor.is_empty() {
@@ -63,11 +79,18 @@ fn lists(t: &Server, moderator: &Session, room: &Room, expected: &[Value]) -> Ch
     }
 }
 
+/// The group's creator, two other members, and their channel.
+fn trio(t: &Server) -> Check<(Session, Session, Session, Room)> {
+    let (alice, bob, carol) = (t.user("alice")?, t.user("bob")?, t.user("carol")?);
+    let room = t.room(&alice, &[&bob, &carol])?;
+    Ok((alice, bob, carol, room))
+}
+
 fn only_readable_messages(t: &Server) -> Check {
-    let (alice, bob, room) = pair(t)?;
-    let (visible, recalled) = (alice.post(&room, "visible")?, alice.post(&room, "recalled")?);
-    let change = alice.ok(room.change(3, &recalled))?;
-    let targeted = alice.ok(room.message("targeted").with("qualities.targets", [&alice.user]))?;
+    let (alice, bob, carol, room) = trio(t)?;
+    let (visible, recalled) = (carol.post(&room, "visible")?, carol.post(&room, "recalled")?);
+    let change = carol.ok(room.change(3, &recalled))?;
+    let targeted = carol.ok(room.message("targeted").with("qualities.targets", [&alice.user]))?;
     for (request, code) in [
         (report(&room, &visible).with("seq", 99), "target_unknown"),
         (
@@ -98,8 +121,8 @@ fn only_readable_messages(t: &Server) -> Check {
 }
 
 fn one_report_per_message(t: &Server) -> Check {
-    let (alice, room) = solo(t)?;
-    let ack = alice.post(&room, "spam")?;
+    let (alice, bob, room) = pair(t)?;
+    let ack = bob.post(&room, "spam")?;
     for reason in [200, SPAM] {
         alice.accepted(THIS, report(&room, &ack).with("reason", reason))?;
     }
@@ -132,43 +155,79 @@ fn needs_delete_messages(t: &Server) -> Check {
 }
 
 fn only_readable_reports(t: &Server) -> Check {
-    let (alice, bob, room) = pair(t)?;
+    let (alice, bob, carol, room) = trio(t)?;
     grant(t, &room, &bob, &["delete_messages"])?;
     let secret = private(t, &room, &bob)?;
-    let targeted = bob.ok(room.message("targeted").with("qualities.targets", [&bob.user]))?;
-    bob.ok(report(&room, &targeted))?;
-    bob.ok(report(&room, &bob.post(&room, "public")?.fields))?;
+    let targeted = carol.ok(room.message("targeted").with("qualities.targets", [&bob.user]))?;
+    for ack in [targeted, bob.post(&room, "own")?, carol.post(&room, "public")?] {
+        bob.ok(report(&room, &ack))?;
+    }
     let in_general = |seq: u64| table! { channel: room.channel, seq };
-    lists(t, &bob, &room, &[in_general(1), in_general(2)])?;
+    lists(t, &bob, &room, &[in_general(1), in_general(3)])?;
     bob.ok(report(&secret, &bob.post(&secret, "private")?.fields))?;
-    lists(t, &alice, &room, &[in_general(2)])
+    lists(t, &alice, &room, &[in_general(2), in_general(3)])
 }
 
 fn close_and_reopen(t: &Server) -> Check {
-    let (alice, bob, room) = pair(t)?;
-    let ack = alice.post(&room, "spam")?;
+    let (alice, bob, carol, room) = trio(t)?;
+    grant(t, &room, &carol, &["delete_messages"])?;
+    let ack = carol.post(&room, "spam")?;
     for reason in [SPAM, 2] {
         bob.accepted(THIS, report(&room, &ack).with("reason", reason))?;
-        lists(t, &alice, &room, &[table! { reasons: [reason] }])?;
-        for _ in 0..2 {
+        for expected in [&[table! { reasons: [reason] }][..], &[]] {
+            carol.rejected(THIS, close(&room, &ack), "forbidden")?;
+            lists(t, &alice, &room, expected)?;
             alice.accepted(THIS, close(&room, &ack))?;
-            lists(t, &alice, &room, &[])?;
         }
     }
-    let targeted = bob.ok(room.message("targeted").with("qualities.targets", [&bob.user]))?;
-    bob.ok(report(&room, &targeted))?;
+    let targeted = bob.ok(room.message("targeted").with("qualities.targets", [&carol.user]))?;
+    carol.ok(report(&room, &targeted))?;
     alice.rejected(THIS, close(&room, &targeted), "target_unknown")?;
-    grant(t, &room, &bob, &["delete_messages"])?;
-    lists(t, &bob, &room, &[table! { seq: targeted["seq"] }])
+    lists(t, &carol, &room, &[table! { seq: targeted["seq"] }])
 }
 
 fn removal_closes(t: &Server) -> Check {
     let (alice, bob, room) = pair(t)?;
-    // A recall, a deletion and a modification.
-    for kind in [3, 4, 2] {
-        let ack = alice.post(&room, "spam")?;
-        bob.ok(report(&room, &ack))?;
-        alice.ok(room.change(kind, &ack))?;
+    grant(t, &room, &bob, &["delete_messages"])?;
+    // A recall, a deletion and a modification by a moderator, then the first two by the sender.
+    for (session, kind) in [(&alice, 3), (&alice, 4), (&alice, 2), (&bob, 3), (&bob, 4)] {
+        let ack = bob.post(&room, "spam")?;
+        alice.ok(report(&room, &ack))?;
+        session.ok(room.change(kind, &ack))?;
     }
-    lists(t, &alice, &room, &[table! { seq: 5 }])
+    lists(t, &alice, &room, &[5, 7, 9].map(|seq| table! { seq }))
+}
+
+fn evidence_survives_the_sender(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    let ack = bob.ok(room.message("first").with("qualities.content_type", "text/plain"))?;
+    for body in ["second", "second", "third"] {
+        alice.ok(report(&room, &ack))?;
+        bob.ok(room.change(2, &ack).with("body", body))?;
+    }
+    bob.ok(room.change(3, &ack))?;
+    let versions = ["first", "second"].map(|body| table! { body, truncated: false });
+    lists(
+        t,
+        &alice,
+        &room,
+        &[table! { sender: bob.user, content_type: "text/plain", versions }],
+    )
+}
+
+fn filters(t: &Server) -> Check {
+    let (alice, bob, carol, room) = trio(t)?;
+    for (sender, reason) in [(&bob, SPAM), (&carol, SPAM), (&bob, 2), (&bob, 3)] {
+        alice.ok(report(&room, &sender.post(&room, "text")?.fields).with("reason", reason))?;
+    }
+    let by_reason = room
+        .at(frame!(ReadReports))
+        .with("reasons", Value::Bytes(vec![1, 3]));
+    selects(t, &alice, &by_reason, &[1, 2, 4].map(|seq| table! { seq }))?;
+    selects(
+        t,
+        &alice,
+        &by_reason.with("sender", &bob.user),
+        &[1, 4].map(|seq| table! { seq }),
+    )
 }

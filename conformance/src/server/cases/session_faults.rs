@@ -42,6 +42,9 @@ pub const FAULTS: &[Rewrite] = &[
         "Welcome has no expiry",
         |frame, _| edit(frame, "Welcome", "token_expires_ms", 0),
     ),
+    Rewrite::fault("AU-3.2-M14/", "a suspension only revokes tokens", |frame, _| {
+        recode(frame, "suspended", "token_invalid")
+    }),
     Rewrite::fault(
         "CP-3.3-M1/only-on-request",
         "Capabilities is unsolicited",

@@ -27,6 +27,7 @@ pub fn cases(cases: &mut Cases) {
     cases.server("AU-3.2-M12/removed-key", removed_key);
     cases.server("AU-3.2-M12/deleted-app", deleted_app);
     cases.server("AU-3.2-M13/signed-out-user", signed_out_user);
+    cases.server("AU-3.2-M14/suspended-user", suspended_user);
 }
 
 fn invalid_forms(cases: &mut Cases) {
@@ -194,6 +195,18 @@ fn signed_out_user(t: &Server) -> Check {
     let (stale, _) = present(t, &token)?;
     stale.closed_with(THIS, "token_invalid")?;
     t.under(THIS, fresh.barrier().and(bob.barrier()))
+}
+
+fn suspended_user(t: &Server) -> Check {
+    let (alice, bob) = (admitted(t, &valid(t))?, t.user("bob")?);
+    t.fixture("suspend_user", json!({ "user": alice.user }))?;
+    alice.closed_with(THIS, "suspended")?;
+    refused(t, &later(t), "suspended")?;
+    t.fixture("lift_suspension", json!({ "user": alice.user }))?;
+    t.eventually(THIS, "a Welcome after the suspension", || {
+        Ok(present(t, &valid(t))?.1.is("Welcome").then_some(()))
+    })?;
+    t.under(THIS, bob.barrier())
 }
 
 fn admitted(t: &Server, token: &str) -> Check<Session> {

@@ -4,14 +4,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Serialize;
 use throng_protocol::cluster::events::{self as wire, EventPosition, EventSubject, EventType};
+use throng_protocol::cluster::sanctions::Attribution;
+use throng_protocol::cluster::suspensions::PERMANENT;
 use throng_protocol::ids::ShardId;
-use throng_protocol::model::ReportReason;
 #[cfg(test)]
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use super::{GapReason, short_hash};
 use crate::changes::message_id;
 use crate::messages::Message;
+use crate::sanctions::{non_empty, with_actor};
 
 /// The type of the event that notifies a webhook of a gap.
 const GAP: &str = "stream.gap";
@@ -54,6 +56,7 @@ enum EventData {
     Message(Box<MessageEventData>),
     Member(MemberEventData),
     Group(GroupEventData),
+    Suspension(SuspensionEventData),
     User(UserEventData),
     Gap(GapEventData),
 }
@@ -77,9 +80,12 @@ struct MessageEventData {
     by: Option<String>,
     /// That user's number; also null for an erased reporter or moderator.
     by_number: Option<u64>,
-    /// With `message.reported`: the reporter's reason.
+    /// With `message.reported`: the reporter's reason. With a recall, a deletion or a close: the reason that the Server API was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<&'static str>,
+    reason: Option<String>,
+    /// With a recall, a deletion or a close: the employee whom the app has named.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    staff: Option<String>,
     /// With `reaction.*`: the reaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     reaction: Option<String>,
@@ -93,25 +99,25 @@ struct MessageEventData {
     message: Option<Message>,
 }
 
-/// The data of `member.*`.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct MemberEventData {
-    /// The group.
-    group: String,
-    /// The member. The name of an erased user is replaced.
-    user: String,
-    /// The member's user number, which no other user ever gets.
-    user_number: u64,
-    /// With `member.muted`: the end of the mute, in Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    muted_until_ms: Option<u64>,
-    /// With `member.banned`, unless the ban is permanent: its end, in Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    banned_until_ms: Option<u64>,
-    /// With `member.roles_changed`: the roles after the change.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    roles: Option<Vec<String>>,
+with_actor! {
+    /// The data of `member.*`.
+    struct MemberEventData {
+        /// The group.
+        group: String,
+        /// The member. The name of an erased user is replaced.
+        user: String,
+        /// The member's user number, which no other user ever gets.
+        user_number: u64,
+        /// With `member.muted`: the end of the mute, in Unix milliseconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        muted_until_ms: Option<u64>,
+        /// With `member.banned`, unless the ban is permanent: its end, in Unix milliseconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        banned_until_ms: Option<u64>,
+        /// With `member.roles_changed`: the roles after the change.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        roles: Option<Vec<String>>,
+    }
 }
 
 /// The data of `group.*` and `channel.*`.
@@ -126,6 +132,19 @@ struct GroupEventData {
     /// With a deletion: messages up to this epoch are gone. A later channel of the same name has a higher one.
     #[serde(skip_serializing_if = "Option::is_none")]
     through_epoch: Option<u32>,
+}
+
+with_actor! {
+    /// The data of `user.suspended` and `user.unsuspended`.
+    struct SuspensionEventData {
+        /// The user. The name of an erased user is replaced.
+        user: String,
+        /// The user number.
+        user_number: u64,
+        /// With `user.suspended`, unless the suspension is permanent: its end, in Unix milliseconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        suspended_until_ms: Option<u64>,
+    }
 }
 
 /// The data of `user.erased`.
@@ -160,7 +179,7 @@ impl Event {
             id,
             event.kind.name(),
             event.at_ms,
-            EventData::new(event.kind, event.subject),
+            EventData::new(event.kind, event.subject, event.attribution.map(|boxed| *boxed)),
         )
     }
 
@@ -202,13 +221,14 @@ impl Event {
 }
 
 impl EventData {
-    fn new(kind: EventType, subject: EventSubject) -> Self {
+    fn new(kind: EventType, subject: EventSubject, actor: Option<Attribution>) -> Self {
         match subject {
-            EventSubject::Message(event) => Self::Message(Box::new(MessageEventData::new(*event))),
-            EventSubject::Report { message, reason } => Self::Message(Box::new(MessageEventData {
-                reason: reason.map(ReportReason::name),
-                ..MessageEventData::new(*message)
-            })),
+            EventSubject::Message(event) => Self::Message(Box::new(MessageEventData::new(*event, actor))),
+            EventSubject::Report { message, reason } => {
+                let mut data = MessageEventData::new(*message, actor);
+                data.reason = reason.map(|reason| reason.name().to_owned()).or(data.reason);
+                Self::Message(Box::new(data))
+            }
             EventSubject::Reaction {
                 message,
                 reaction,
@@ -218,7 +238,7 @@ impl EventData {
                 reaction: Some(reaction.to_string()),
                 revision: Some(revision),
                 count: Some(count),
-                ..MessageEventData::new(*message)
+                ..MessageEventData::new(*message, actor)
             })),
             EventSubject::Member {
                 group,
@@ -226,16 +246,20 @@ impl EventData {
                 number,
                 muted_until_ms,
                 roles,
-            } => Self::Member(MemberEventData {
-                group: group.to_string(),
-                user: user.to_string(),
-                user_number: number.0,
-                muted_until_ms: (kind == EventType::MemberMuted).then_some(muted_until_ms),
-                banned_until_ms: (kind == EventType::MemberBanned && muted_until_ms != 0)
-                    .then_some(muted_until_ms),
-                roles: (kind == EventType::MemberRolesChanged)
-                    .then(|| roles.iter().map(ToString::to_string).collect()),
-            }),
+            } => Self::Member(
+                MemberEventData {
+                    group: group.to_string(),
+                    user: user.to_string(),
+                    user_number: number.0,
+                    muted_until_ms: (kind == EventType::MemberMuted).then_some(muted_until_ms),
+                    banned_until_ms: (kind == EventType::MemberBanned && muted_until_ms != 0)
+                        .then_some(muted_until_ms),
+                    roles: (kind == EventType::MemberRolesChanged)
+                        .then(|| roles.iter().map(ToString::to_string).collect()),
+                    ..MemberEventData::default()
+                }
+                .with_actor(actor),
+            ),
             EventSubject::Group {
                 group,
                 channel,
@@ -246,6 +270,19 @@ impl EventData {
                 through_epoch: matches!(kind, EventType::GroupDeleted | EventType::ChannelDeleted)
                     .then_some(epoch.0),
             }),
+            EventSubject::Suspension {
+                user,
+                number,
+                until_ms,
+            } => Self::Suspension(
+                SuspensionEventData {
+                    user: user.to_string(),
+                    user_number: number.0,
+                    suspended_until_ms: (1..PERMANENT).contains(&until_ms).then_some(until_ms),
+                    ..SuspensionEventData::default()
+                }
+                .with_actor(actor),
+            ),
             EventSubject::User(number) => Self::User(UserEventData {
                 user_number: number.0,
             }),
@@ -254,7 +291,8 @@ impl EventData {
 }
 
 impl MessageEventData {
-    fn new(event: wire::MessageEvent) -> Self {
+    fn new(event: wire::MessageEvent, actor: Option<Attribution>) -> Self {
+        let note = actor.unwrap_or_default().note;
         Self {
             group: event.group.to_string(),
             channel: event.channel.to_string(),
@@ -263,7 +301,8 @@ impl MessageEventData {
             seq: event.seq.0,
             by: event.by.as_ref().map(|(user, _)| user.to_string()),
             by_number: event.by.map(|(_, number)| number.0).filter(|number| *number != 0),
-            reason: None,
+            reason: non_empty(note.reason),
+            staff: non_empty(note.staff),
             reaction: None,
             revision: None,
             count: None,

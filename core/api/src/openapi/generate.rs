@@ -35,6 +35,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "receipts", description = "Read receipts of direct chats and capped groups"),
         (name = "search", description = "Full-text search of messages"),
         (name = "reports", description = "Reports of messages, and their queues"),
+        (name = "suspensions", description = "Suspensions of users from the whole app"),
         (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
         (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),
         (name = "devices", description = "Devices of users and their push tokens; sign-out"),

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX};
+use throng_protocol::cluster::sanctions::STAFF_BYTES_MAX;
+use throng_protocol::limits::SANCTION_REASON_BYTES_MAX;
 use throng_protocol::limits::{
     ATTACHMENTS_MAX, AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
     EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX,
@@ -169,6 +171,8 @@ fn limits(schema: &str, field: &str) -> Value {
     let key = json!({"type": "string", "minLength": 1, "maxLength": EXPANSION_KEY_BYTES_MAX, "pattern": name()["pattern"]});
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
+        (_, "staff") => line(STAFF_BYTES_MAX),
+        (_, "reason") if schema != "NewReport" => text(SANCTION_REASON_BYTES_MAX),
         (_, "place" | "thread") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),

@@ -24,6 +24,8 @@ responses! {
     MessageGone = 410: Response::new("The message was recalled or deleted");
     NeedsVersion3 = 403: Response::new("The cluster version is below 3");
     NeedsVersion4 = 403: Response::new("The cluster version is below 4");
+    NeedsVersion5 = 403: Response::new("The cluster version is below 5");
+    NoPermission = 403: Response::new("The member named in `by` may not do this");
     NoChannel = 404: Response::new("No such group or channel");
     NoGroup = 404: Response::new("No such group");
     NoMember = 404: Response::new("No such group or member");

@@ -134,6 +134,8 @@ impl Edge {
                 seq: Seq(1),
             },
             change: change.into(),
+            note: Default::default(),
+            lock: None,
         };
         ShardRequest::Change(change).to(shard)
     }

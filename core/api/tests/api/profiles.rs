@@ -106,7 +106,7 @@ async fn titles_and_settings_are_patched_field_by_field() {
 
     let settings = |profiles, titles| {
         json!({"clients_set_profiles": profiles, "clients_set_titles": titles, "notification_level": null, "direct_chats": false,
-        "events": false, "read_receipts": false, "search": false})
+        "events": false, "read_receipts": false, "search": false, "report_evidence_seconds": 2_592_000})
     };
     assert_eq!(
         world.patch("/v1/settings", settings(true, true)).await,

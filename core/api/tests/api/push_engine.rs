@@ -89,6 +89,7 @@ async fn a_back_end_pauses_tests_and_explains_its_own_pushes() {
     pause_a_provider(&world).await;
     explain_a_held_message(&world).await;
     drop_the_pushes_of_a_blocked_user(&world).await;
+    push_nothing_during_a_suspension(&world).await;
     test_the_devices(&world).await;
     drop(engine);
     world.node.stop().await;
@@ -162,6 +163,23 @@ async fn drop_the_pushes_of_a_blocked_user(world: &World) {
     world.post("/v1/push/resume", json!({"provider": "relay"})).await;
     assert_eq!(world.until(explain, has_stage("done")).await["skip"], "blocked");
     assert_eq!(world.get(STATUS).await["providers"][0]["sent"], 1);
+}
+
+/// Only eve could get a push. An explanation reads the recipient as a push does.
+async fn push_nothing_during_a_suspension(world: &World) {
+    let mention = async |key: &str| {
+        let message = json!({"sender": "bob", "text": "hey", "qualities": {"mentions": {"users": ["eve"]}}});
+        let (_, sent) = world.post_message("hall", message, key).await;
+        let place = sent["place"].as_str().unwrap();
+        format!("/v1/users/eve/groups/town/channels/hall/messages/{place}/push/explain")
+    };
+    world.put("/v1/users/eve/suspension", Value::Null).await;
+    assert_eq!(world.get(&mention("3").await).await["notifies"], false);
+    world.delete("/v1/users/eve/suspension").await;
+    assert_eq!(world.get(&mention("4").await).await["notifies"], true);
+    world
+        .until(STATUS, |status| status["providers"][0]["sent"].as_u64() > Some(1))
+        .await;
 }
 
 async fn test_the_devices(world: &World) {

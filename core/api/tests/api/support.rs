@@ -18,6 +18,7 @@ use throng_protocol::cluster::{
     self, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, ReplyResult, Request, Rpc, TokenAlgorithm,
 };
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
+use throng_protocol::model::ClusterVersion;
 use throng_protocol::rpc;
 use throng_server_api::webhooks::UrlPolicy;
 use throng_server_api::{Cluster, Key, router};
@@ -99,9 +100,13 @@ impl World {
     }
 
     pub async fn start_in(folder: TempDir) -> Self {
+        Self::start_at(folder, ClusterVersion::NEWEST).await
+    }
+
+    pub async fn start_at(folder: TempDir, level: ClusterVersion) -> Self {
         let ca = DevCa::open(&folder.path().join("ca")).unwrap();
         let files = ca.node(PeerId::Core(ME), CLUSTER).unwrap();
-        let node = CoreNode::start(CoreConfig {
+        let config = CoreConfig {
             group_limits: Default::default(),
             clients_create_groups: true,
             id: ME,
@@ -125,8 +130,10 @@ impl World {
             timings: Timings::default(),
             leaders: Default::default(),
             storage: Storage::default(),
-        });
-        let node = node.await.unwrap();
+        };
+        let mut settings = config.settings();
+        settings.initial_level = Some(level.number());
+        let node = CoreNode::start_with_settings(config, settings).await.unwrap();
         node.ready().await;
         let files = ca.node(PeerId::Admin, CLUSTER).unwrap();
         let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, CLUSTER).unwrap();
@@ -150,20 +157,20 @@ impl World {
             folder,
         };
         for key in keys {
-            let app = key.app().clone();
-            let token_key = AppKey {
-                kid: "1".to_owned(),
-                algorithm: TokenAlgorithm::Hs256,
-                material: b"a secret of thirty-two bytes, no less"[..].into(),
-            };
-            let put = rpc!(MetaRequest::PutApp {
-                app: app.clone(),
-                keys: vec![token_key],
-            });
-            world.call(put).await;
-            world.add_key(&key).await;
+            world.add_app(&key).await;
         }
         world
+    }
+
+    async fn add_app(&self, key: &Key) {
+        let token_key = AppKey {
+            kid: "1".to_owned(),
+            algorithm: TokenAlgorithm::Hs256,
+            material: b"a secret of thirty-two bytes, no less"[..].into(),
+        };
+        let (app, keys) = (key.app().clone(), vec![token_key]);
+        self.call(rpc!(MetaRequest::PutApp { app, keys })).await;
+        self.add_key(key).await;
     }
 
     /// Gives the node a file store, and returns the directory of its objects. Nothing serves its URLs.

@@ -29,7 +29,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         name if name == format!("{{{wrong}}}") => value,
         "{group}" => "town",
         "{channel}" => "hall",
-        "{user}" if operation.path.contains("/bans/") => "spammer",
+        "{user}" if operation.path.contains("/bans/") || operation.path.ends_with("/suspension") => "spammer",
         "{user}" => "bob",
         "{other}" => "eve",
         "{device}" => "phone",

@@ -13,7 +13,7 @@ use throng_protocol::cluster::moderation::{
 };
 use throng_protocol::cluster::{GroupLimits, Refusal};
 use throng_protocol::code::Code;
-use throng_protocol::ids::AppId;
+use throng_protocol::ids::{AppId, GroupId, UserId};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 use throng_transport::overload::Queue;
 use throng_transport::work;
@@ -26,6 +26,10 @@ use super::verdicts::{CallResult, Verdicts};
 use super::window::{Ticket, Window};
 use crate::counters::{Counters, ModerationCounters};
 use crate::refusal::{overloaded, refused};
+
+/// The maximum number of waiting and running calls of one sender in a group: half of a new window, so that one member cannot fill it. Rate
+/// limits do not bound them, because they refund a request that must be retried.
+const SENDER_CALLS_MAX: usize = 8;
 
 /// How long a call waits for room in its hook's window. It absorbs a burst, and ends before the attempt's wait for the verdict.
 const PERMIT_TIMEOUT: Duration = Duration::from_millis(400);
@@ -182,7 +186,33 @@ struct Calls {
     slots: Slots,
     /// The waiting and running calls, by the id of their review. Each has slots, and cancels its token at its end.
     pending: BTreeMap<u128, CancellationToken>,
+    /// Their number for each sender who has any.
+    senders: BTreeMap<(AppId, GroupId, UserId), usize>,
     verdicts: Verdicts,
+}
+
+impl Calls {
+    /// Takes the slots of a new call, unless its sender or its group has too many.
+    fn acquire(&mut self, review: &Review) -> bool {
+        let key = (review.app.clone(), review.scope(), review.sender.clone());
+        let has_room = self
+            .senders
+            .get(&key)
+            .is_none_or(|count| *count < SENDER_CALLS_MAX)
+            && self.slots.acquire(&key.0, &key.1, size(review));
+        if has_room {
+            *self.senders.entry(key).or_default() += 1;
+        }
+        has_room
+    }
+
+    fn release(&mut self, review: &Review) {
+        let key = (review.app.clone(), review.scope(), review.sender.clone());
+        self.slots.release(&key.0, &key.1, size(review));
+        if let Some(count) = self.senders.remove(&key).filter(|count| *count > 1) {
+            self.senders.insert(key, count - 1);
+        }
+    }
 }
 
 /// The calls of all hooks on this node.
@@ -226,7 +256,7 @@ impl Hooks {
                     counters.moderation.count_hook("breaker_open");
                     return hook.fallback("keeps failing");
                 }
-                if !calls.slots.acquire(&review.app, &group, size(&review)) {
+                if !calls.acquire(&review) {
                     return Err(hook.overloaded(&app, counters));
                 }
                 let hooks = Arc::clone(self);
@@ -254,7 +284,7 @@ impl Hooks {
 
     fn finish(&self, review: &Review, result: Option<CallResult>, started: Instant) {
         let mut calls = self.calls.lock();
-        calls.slots.release(&review.app, &review.scope(), size(review));
+        calls.release(review);
         if let Some(result) = result {
             calls
                 .verdicts

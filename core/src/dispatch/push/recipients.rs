@@ -46,9 +46,19 @@ pub(super) async fn read(ctx: &Context, request: &RecipientsRequest) -> Result<P
         let text = format!("the state of {users} recipients does not fit in one reply; request fewer");
         return Err(refused(Code::MessageTooLarge, text));
     };
+    let now_ms = ctx.cluster.now_ms();
     let mut times = BTreeMap::new();
     for recipient in &mut recipients {
         recipient.active = ctx.presence.is_active(request.shard, recipient.number);
+        if ctx
+            .cluster
+            .moderation
+            .suspensions
+            .refusal(recipient.number, now_ms)
+            .is_some()
+        {
+            recipient.devices.clear();
+        }
         if let Some(hours) = &recipient.settings.quiet_hours {
             // A zone that this build lacks disables one user's quiet hours, instead of failing the page for all.
             let local = || zones::local_time(&hours.zone, request.at_ms).ok();

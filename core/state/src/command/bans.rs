@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::bans::BanUsers;
+use throng_protocol::cluster::sanctions::Note;
+use throng_protocol::encoding::Since;
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, GroupId, UserNumber};
 use throng_protocol::model::ClusterVersion;
@@ -26,6 +28,8 @@ pub enum BanCommand {
         /// The requesting member; `None` for the app's back end.
         by: Option<UserNumber>,
         proposed_ms: u64,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Removes the next expired bans of any group. Reply: [`Purged`](crate::reply::Reply::Purged).
     Expire { proposed_ms: u64 },

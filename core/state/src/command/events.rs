@@ -86,13 +86,16 @@ impl Command {
     ) -> Option<Self> {
         let stream = |app| records(app).then(|| Stream::of(app));
         let (streams, cause) = match self {
+            Self::Management(command @ ManagementCommand::AnnounceSuspension(announce)) => {
+                (vec![stream(&announce.app)?], Cause::Management(command.clone()))
+            }
             Self::Management(command) => {
                 let stream = stream(group_of(command)?.app)?;
                 (vec![stream], Cause::Management(command.clone()))
             }
-            Self::Message(command @ MessageCommand::ScanMessages { app, .. }) => {
-                (vec![stream(app)?], Cause::Message(command.clone()))
-            }
+            Self::Message(
+                command @ (MessageCommand::ScanMessages { app, .. } | MessageCommand::ScanApp { app, .. }),
+            ) => (vec![stream(app)?], Cause::Message(command.clone())),
             Self::Message(command) => {
                 let claims = match command {
                     MessageCommand::Append(message) => &message.claims,

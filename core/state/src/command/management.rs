@@ -1,6 +1,7 @@
 //! The commands of management shards.
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{DeliverySettings, DisplayInfoUpdate, UserProfileUpdate};
 use throng_protocol::encoding::{self, Since};
 use throng_protocol::fair::Priority::Moderation;
@@ -93,6 +94,8 @@ pub enum ManagementCommand {
         since: Option<u64>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Mutes or unmutes a member. Reply: [`Reply::Fenced`].
     Mute {
@@ -108,6 +111,8 @@ pub enum ManagementCommand {
         by: Option<UserNumber>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
+        #[serde(with = "Since::<5>")]
+        note: Note,
     },
     /// Adds many users to a group. Reply: [`Reply::Joined`].
     JoinAll {
@@ -194,6 +199,9 @@ pub enum ManagementCommand {
         group: GroupId,
         allowed: Option<Vec<ReactionName>>,
     },
+    /// Reply: `Done`.
+    #[doc(hidden)]
+    AnnounceSuspension(Box<super::AnnounceSuspension>),
 }
 
 impl ManagementCommand {
@@ -237,6 +245,7 @@ impl ManagementCommand {
             Self::Push(PushCommand::Claim | PushCommand::Save(_)) => Spec::internal(v3),
             Self::Push(PushCommand::SetPolicy { app, group, .. }) => Spec::group(v3, app, group),
             Self::Bans(command) => command.spec(),
+            Self::AnnounceSuspension(_) => Spec::internal(ClusterVersion::V5),
             Self::Capped(CappedCommand { app, group, change }) => match change {
                 CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(v3, app, group),
                 CappedChange::SetCap(_) => setting(v3, app, group, None),
@@ -257,6 +266,8 @@ pub struct RemoveMembers {
     pub joined_after_ms: Option<u64>,
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
+    #[serde(with = "Since::<5>")]
+    pub note: Note,
 }
 
 /// New delivery settings of a group or a channel.

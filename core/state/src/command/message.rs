@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::import::ImportRequest;
-use throng_protocol::encoding::{self, As};
+use throng_protocol::cluster::sanctions::Note;
+use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, Seq, ShardId};
 use throng_protocol::model::{Attachment, ClusterVersion, GrantClaims, StoredChange, StoredOptions};
@@ -83,6 +84,21 @@ pub enum MessageCommand {
     /// Appends messages with their original times. Reply: [`Reply::Import`].
     #[doc(hidden)]
     Import(Box<ImportCommand>),
+    /// Reply: `Done`.
+    #[doc(hidden)]
+    QueueCleanup(Box<super::SuspensionCleanup>),
+    /// Like `ScanMessages`, for an app's suspended users.
+    #[doc(hidden)]
+    ScanApp { app: AppId, proposed_ms: u64 },
+    /// Removes the oldest evidence of an app's reports. Reply: `Done`.
+    #[doc(hidden)]
+    ExpireEvidence {
+        app: AppId,
+        /// Copies from this time on are kept, Unix milliseconds.
+        before_ms: u64,
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
 }
 
 impl MessageCommand {
@@ -100,6 +116,9 @@ impl MessageCommand {
             Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(ClusterVersion::V1),
             Self::TrimJournal { .. } => Spec::internal(ClusterVersion::V3),
             Self::ScanMessages { .. } | Self::Publish { .. } => Spec::internal(ClusterVersion::V4),
+            Self::QueueCleanup(_) | Self::ScanApp { .. } | Self::ExpireEvidence { .. } => {
+                Spec::internal(ClusterVersion::V5)
+            }
             Self::Report(command) => command.spec(),
             Self::React(command) => command.spec(),
             Self::Files(command) => command.spec(),
@@ -177,6 +196,12 @@ pub struct ChangeMessage {
     /// The edit, recall, deletion or update of extensions.
     #[serde(with = "As::<encoding::Change>")]
     pub change: StoredChange,
+    /// For the event of a recall or deletion.
+    #[serde(with = "Since::<5>")]
+    pub note: Option<Box<Note>>,
+    /// Locks or unlocks the extension keys that the app sets; `None` keeps their locks.
+    #[serde(with = "Since::<5>")]
+    pub lock: Option<bool>,
 }
 
 /// A change of a message's pin.

@@ -107,6 +107,13 @@ pub enum MetaCommand {
     /// Allows a restored cluster to delete objects from its file store. Reply: `Done`.
     #[doc(hidden)]
     ClaimFiles,
+    /// Suspends a user, or lifts the suspension. Reply: `Done`.
+    #[doc(hidden)]
+    Suspend {
+        update: Box<throng_protocol::cluster::suspensions::SuspensionUpdate>,
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
 }
 
 impl MetaCommand {
@@ -124,6 +131,7 @@ impl MetaCommand {
             | Self::PutPlacement { .. }
             | Self::NextGeneration { .. } => Spec::internal(ClusterVersion::V3),
             Self::Recovery(_) | Self::ClaimFiles => Spec::internal(ClusterVersion::V4),
+            Self::Suspend { update, .. } => Spec::app(ClusterVersion::V5, &update.app),
             Self::ChangeModeration { app, .. } => Spec::app(ClusterVersion::V4, app),
             Self::ChangeRateLimits { app, changes } if changes.iter().any(RuleChange::concerns_uploads) => {
                 Spec::app(ClusterVersion::V4, app)

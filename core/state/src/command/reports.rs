@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::reports::ReportChange;
-use throng_protocol::encoding;
+use throng_protocol::cluster::sanctions::Note;
+use throng_protocol::encoding::{self, Since};
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{ChannelNumber, Position};
 use throng_protocol::model::{ClusterVersion, GrantClaims};
@@ -22,6 +23,12 @@ pub struct ReportCommand {
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
     pub change: ReportChange,
+    /// Whether the app keeps evidence, according to the leader.
+    #[serde(with = "Since::<5>")]
+    pub keeps_evidence: bool,
+    /// For the event of a close.
+    #[serde(with = "Since::<5>")]
+    pub note: Note,
 }
 
 impl ReportCommand {

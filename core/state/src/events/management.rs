@@ -12,9 +12,10 @@ use crate::effect::Effect;
 use crate::error::ApplyError;
 use crate::keys;
 use crate::record::{
-    BanRecord, ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, UserRecord, read,
-    read_present,
+    BanRecord, ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, SuspensionRecord,
+    UserRecord, read, read_present,
 };
+use crate::tombstone::redact_erased;
 use crate::view::View;
 
 /// The references of a command with these effects. `view` is the state before it.
@@ -23,6 +24,25 @@ pub(super) fn of_command(
     command: &Command,
     effects: &[Effect],
 ) -> Result<CapturedEvents, ApplyError> {
+    if let Command::AnnounceSuspension(announce) = command
+        && !effects.is_empty()
+    {
+        let SuspensionRecord {
+            user,
+            number,
+            until_ms,
+            ..
+        } = announce.change.clone();
+        let user = redact_erased(view, user, number)?;
+        return Ok(vec![(
+            Stream::of(&announce.app),
+            EventReference::Suspension {
+                user,
+                number,
+                until_ms,
+            },
+        )]);
+    }
     let Some(group) = group_of(command) else {
         return Ok(Vec::new());
     };

@@ -471,3 +471,43 @@ pub(crate) fn apps_of_user(number: UserNumber) -> [Range; 4] {
     [BLOCKER_APP, MEMBERSHIP, CAPPED_MEMBERSHIP, DIRECT_MEMBERSHIP]
         .map(|table| prefixed(&key!(table, number)))
 }
+
+/// The queue of an app's scans for suspended users.
+pub(crate) fn app_scans(app: &AppId) -> Range {
+    name_prefix_range(&key!(APP_SCAN, app))
+}
+
+/// The scans of all apps after one.
+pub(crate) fn app_scans_after(after: Option<&AppId>) -> Range {
+    let (first, end) = table_range(APP_SCAN);
+    (after.map_or(first, |app| app_scans(app).1), end)
+}
+
+/// The evidence of an app's reports, oldest first.
+pub(crate) fn evidence_of(app: &AppId) -> Range {
+    name_prefix_range(&key!(EVIDENCE, app))
+}
+
+/// The evidence of all apps after one.
+pub(crate) fn evidence_after(after: Option<&AppId>) -> Range {
+    let (first, end) = table_range(EVIDENCE);
+    (after.map_or(first, |app| evidence_of(app).1), end)
+}
+
+/// The history of a user's suspensions.
+pub(crate) fn suspensions_of(app: &AppId, number: UserNumber) -> Range {
+    number_prefix_range(key!(SUSPENSION, app), number.0)
+}
+
+/// The histories of an app's users with a greater number.
+pub(crate) fn suspensions_after(app: &AppId, after: UserNumber) -> Range {
+    (
+        suspensions_of(app, after).1,
+        name_prefix_range(&key!(SUSPENSION, app)).1,
+    )
+}
+
+/// The change log of suspensions after a position.
+pub(crate) fn suspension_changes_after(position: Ts) -> Range {
+    table_after(SUSPENSION_CHANGE, &suspension_change(position))
+}

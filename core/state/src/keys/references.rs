@@ -1,6 +1,7 @@
 //! Reads the references to users from a record, for erasure and both recoveries. A table's declaration names its reader.
 
 use throng_protocol::cluster::ERASED_NAME;
+use throng_protocol::cluster::sanctions::Attribution;
 
 use super::schema::{Table, Users};
 use super::*;
@@ -8,7 +9,7 @@ use crate::error::ApplyError;
 use crate::record::{
     BanRecord, BlockedUserRecord, EntryRecord, EventRecord, EventReference, FenceRecord, LedgerRecord,
     MemberRecord, MentionRecord, PinReference, ReactionReference, ReactorRecord, Record as _, ReportRecord,
-    ReportReference, UserRecord,
+    ReportReference, SuspensionRecord, UserRecord,
 };
 
 /// Adds the references of a record, given its key and value.
@@ -69,6 +70,13 @@ impl References {
         self.users.push((user, last_number(key).map(UserNumber)));
     }
 
+    /// Adds the member who imposed a sanction.
+    fn add_actor(&mut self, attribution: Option<&Attribution>) {
+        if let Some((user, number)) = attribution.and_then(|attribution| attribution.by.clone()) {
+            self.add_name(user, Some(number));
+        }
+    }
+
     /// Takes the app from the start of the key.
     fn in_app(&mut self, key: &[u8]) -> &mut Self {
         self.app = first_app(key).map_or(AppSource::Unknown, AppSource::Known);
@@ -109,11 +117,22 @@ pub(super) fn member(key: &[u8], value: &[u8], refs: &mut References) -> Read {
 }
 
 pub(super) fn ledger(key: &[u8], value: &[u8], refs: &mut References) -> Read {
-    LedgerRecord::decode(key, value).map(|ledger| refs.in_app(key).add_key_end(key, Some(ledger.name)))
+    let ledger = LedgerRecord::decode(key, value)?;
+    refs.in_app(key).add_key_end(key, Some(ledger.name));
+    refs.add_actor(ledger.muted_by.as_deref());
+    Ok(())
 }
 
 pub(super) fn ban(key: &[u8], value: &[u8], refs: &mut References) -> Read {
-    BanRecord::decode(key, value).map(|ban| refs.in_app(key).add_key_end(key, Some(ban.name)))
+    let ban = BanRecord::decode(key, value)?;
+    refs.in_app(key).add_key_end(key, Some(ban.name));
+    refs.add_actor(ban.attribution.as_ref());
+    Ok(())
+}
+
+pub(super) fn suspension(key: &[u8], value: &[u8], refs: &mut References) -> Read {
+    SuspensionRecord::decode(key, value)
+        .map(|record| refs.in_app(key).add_name(record.user, Some(record.number)))
 }
 
 pub(super) fn fence(key: &[u8], value: &[u8], refs: &mut References) -> Read {
@@ -158,17 +177,23 @@ pub(super) fn report(key: &[u8], value: &[u8], refs: &mut References) -> Read {
     for reporter in report.reporters {
         refs.add_name(reporter.user, Some(reporter.number));
     }
+    if let Some((user, number)) = report.sender.filter(|(_, number)| *number != UserNumber(0)) {
+        refs.add_name(user, Some(number));
+    }
     Ok(())
 }
 
 /// The key has only a hash of the app, so the app stays unknown.
 pub(super) fn event(key: &[u8], value: &[u8], refs: &mut References) -> Read {
-    for reference in EventRecord::decode(key, value)?.references {
+    let record = EventRecord::decode(key, value)?;
+    refs.add_actor(record.attribution.as_deref());
+    for reference in record.references {
         let users = match reference {
             EventReference::Report(ReportReference { by, .. })
             | EventReference::Reaction(ReactionReference { by, .. })
             | EventReference::Pin(PinReference { by, .. }) => Vec::from_iter(by),
             EventReference::Members { members, .. } => members,
+            EventReference::Suspension { user, number, .. } => vec![(user, number)],
             _ => continue,
         };
         for (user, number) in users {

@@ -381,6 +381,15 @@ tables! {
     GROUP_MODERATION = 0xc3:
         pub(crate) fn group_moderation(app: &AppId, group: &GroupId) -> GroupModerationRecord,
         on Meta, since V4, owner App(Explicit), users Nobody;
+    /// One of the last suspensions of a user, or a lifting, by its position in the change log.
+    SUSPENSION = 0xc4: pub(crate) fn suspension(app: &AppId, number: UserNumber, position: Ts) -> SuspensionRecord,
+        on Meta, since V5, owner App(RESTORABLE), users Names(Explicit, read::suspension);
+    /// An entry of the change log of suspensions.
+    SUSPENSION_CHANGE = 0xc5: pub(crate) fn suspension_change(position: Ts) -> SuspensionChangeRecord,
+        on Meta, since V5, owner App(RESTORABLE), users Secondary(NUMBER_ONLY);
+    /// The last change of a suspension that a shard has acted on.
+    SUSPENSION_CURSOR = 0xc6: pub(crate) fn suspension_cursor() -> SuspensionCursorRecord,
+        on Management | Message, since V5, owner Shard, users Nobody;
     /// The ban of a user from a group.
     BAN = 0xc8: pub(crate) fn ban(of: GroupRef<'_>, number: UserNumber) -> BanRecord,
         on Management, since V4, owner Group(Scan), users Names(Scan, read::ban);
@@ -396,6 +405,12 @@ tables! {
     /// A user whose messages a scan deletes.
     SCAN_TARGET = 0xcc: pub(crate) fn scan_target(scan: u64, number: UserNumber) -> ScanTargetRecord,
         on Message, since V4, owner Group(Explicit), users Secondary(NUMBER_ONLY);
+    /// Like [`message_scan`], for suspended users and all channels of an app.
+    APP_SCAN = 0xcd: pub(crate) fn app_scan(app: &AppId, id: u64) -> MessageScanRecord,
+        on Message, since V5, owner Shard, users Nobody;
+    /// One version of a reported message, in the order in which an app's copies expire.
+    EVIDENCE = 0xcf: pub(crate) fn evidence(app: &AppId, at: QueuePosition) -> EvidenceRecord,
+        on Message, since V5, owner Channel(Explicit), users Secondary(Explicit);
     /// The open report of a message.
     REPORT = 0xd0: pub(crate) fn report(channel: ChannelNumber, seq: Seq) -> ReportRecord,
         on Message, since V4, owner Channel(Scan), users Names(Scan, read::report);

@@ -9,7 +9,7 @@ use throng_protocol::limits::DELETE_MESSAGES_S_MAX;
 use throng_protocol::model::Permissions;
 
 use super::fence::{self, Target};
-use super::{group, group_deletion, kick, notifications, removal, role};
+use super::{attribution, group, group_deletion, kick, notifications, removal, role};
 use crate::batch::Batch;
 use crate::command::{BanCommand, BanOutcome};
 use crate::effect::Effects;
@@ -22,7 +22,7 @@ use crate::record::{
     BanCountRecord, BanExpiryRecord, BanRecord, GroupRecord, Record as _, corrupt, has_records, read,
 };
 use crate::reply::Reply;
-use crate::tombstone::is_erased;
+use crate::tombstone::{is_erased, redact_actor};
 use crate::view::View;
 
 /// A page of a group's bans that are in effect, for a member or the app. It examines at most `limit` records.
@@ -44,15 +44,16 @@ pub fn bans(
     let mut bans = Vec::new();
     let mut last = None;
     for (key, value) in &found {
-        let record = BanRecord::decode(key, value)?;
+        let mut record = BanRecord::decode(key, value)?;
         last = keys::banned_number(key);
         if let Some(number) = last.filter(|_| record.is_in_effect(now_ms)) {
-            let user = record.name;
-            let until_ms = record.until_ms;
+            redact_actor(view, record.attribution.as_mut())?;
             bans.push(BanInfo {
-                user,
+                user: record.name,
                 number,
-                until_ms,
+                until_ms: record.until_ms,
+                attribution: record.attribution,
+                is_locked: record.is_locked,
             });
         }
     }
@@ -112,16 +113,34 @@ pub(super) fn apply(view: &dyn View, command: &BanCommand, effects: &mut Effects
             number,
             by: actor,
             proposed_ms,
+            ..
         } => {
             let group_ref = GroupRef { app, group };
             authorize(view, group_ref, *actor, Permissions::KICK)?;
-            let existed = ban_in_effect(view, group_ref, *number, *proposed_ms)?.is_some();
+            let existed = changeable_ban(view, group_ref, *number, *actor, *proposed_ms)?.is_some();
             if existed {
                 remove(view, &keys::ban(group_ref, *number), effects)?;
             }
             Ok(Reply::Bans(BanOutcome::Lifted { existed }))
         }
         BanCommand::Expire { proposed_ms } => expire(view, *proposed_ms, effects),
+    }
+}
+
+/// A user's ban, if it is in effect. Refuses a member if the app has locked it.
+fn changeable_ban(
+    view: &dyn View,
+    group: GroupRef<'_>,
+    number: UserNumber,
+    actor: Option<UserNumber>,
+    now_ms: u64,
+) -> Outcome<Option<BanRecord>> {
+    match ban_in_effect(view, group, number, now_ms)? {
+        Some(ban) if ban.is_locked && actor.is_some() => {
+            let text = format!("the app has locked the ban of {}", ban.name);
+            Err(EarlyExit::refused(Code::Forbidden, text))
+        }
+        ban => Ok(ban),
     }
 }
 
@@ -143,6 +162,7 @@ fn ban(
     if request.by.is_some() && request.users.is_empty() {
         count_banned_name(view, group, effects)?;
     }
+    let is_attributed = effects.level().attributes_sanctions();
     let mut banned = 0;
     let mut removed = 0;
     let mut last = (record.version, Vec::new());
@@ -156,8 +176,13 @@ fn ban(
             last = (version, sent);
         }
     }
+    let attribution = attribution::of_actor(view, group, request.by, &request.note)?;
+    let attribution = is_attributed.then_some(attribution);
     for target in &targets {
+        changeable_ban(view, group, target.number, request.by, now_ms)?;
         let new = BanRecord {
+            attribution: attribution.clone(),
+            is_locked: request.is_locked && request.by.is_none() && is_attributed,
             name: target.user.clone(),
             until_ms: request.until_ms,
             is_counted: request.by.is_some() && !is_member(view, group, target.number)?,
@@ -167,7 +192,9 @@ fn ban(
     let (version, sent) = last;
     if request.delete_messages_s > 0 {
         let from_ms = now_ms.saturating_sub(u64::from(request.delete_messages_s) * 1_000);
-        batch.run(|view, effects| queue_deletion(view, group, &targets, from_ms, version, effects))?;
+        batch.run(|view, effects| {
+            queue_deletion(view, group, (&targets, request.by), from_ms, version, effects)
+        })?;
     }
     if request.is_bulk {
         batch.run(|view, effects| notifications::reset_size(view, group, effects))?;
@@ -279,7 +306,7 @@ fn check_capacity(view: &dyn View, group: GroupRef<'_>) -> Outcome<BanCountRecor
     Err(EarlyExit::refused(Code::GroupLimit, text))
 }
 
-/// Writes a ban, or changes only the end of an existing one. Returns whether anything changed.
+/// Writes a ban, or replaces the terms of an existing one. Returns whether anything changed.
 fn put(
     view: &dyn View,
     group: GroupRef<'_>,
@@ -289,7 +316,10 @@ fn put(
 ) -> Outcome<bool> {
     let key = keys::ban(group, number);
     if let Some(old) = read::<BanRecord>(view, &key)? {
-        if old.until_ms == new.until_ms {
+        if old.until_ms == new.until_ms
+            && old.is_locked == new.is_locked
+            && old.attribution == new.attribution
+        {
             return Ok(false);
         }
         new.is_counted = old.is_counted;
@@ -345,7 +375,7 @@ fn expire(view: &dyn View, now_ms: u64, effects: &mut Effects) -> Outcome {
 fn queue_deletion(
     view: &dyn View,
     group: GroupRef<'_>,
-    targets: &[Target<'_>],
+    (targets, actor): (&[Target<'_>], Option<UserNumber>),
     from_ms: u64,
     version: u64,
     effects: &mut Effects,
@@ -370,7 +400,11 @@ fn queue_deletion(
             from_ms,
             channels,
         };
-        slot.fill(Delivery::DeleteMessages(Box::new(deletion)), effects);
+        let delivery = match actor.filter(|_| effects.level().cleans_up_raids()) {
+            Some(actor) => Delivery::DeleteMessagesBy(Box::new(deletion), actor),
+            None => Delivery::DeleteMessages(Box::new(deletion)),
+        };
+        slot.fill(delivery, effects);
     }
     Ok(())
 }

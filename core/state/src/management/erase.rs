@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::{GroupKind, erased_user};
-use throng_protocol::ids::{GroupId, GroupRef};
+use throng_protocol::ids::{GroupId, GroupRef, UserNumber};
 use throng_protocol::model::FenceKind;
 use throng_protocol::placement::Plane;
 
@@ -14,8 +14,8 @@ use crate::event_log;
 use crate::keys::{self, MembershipIndex};
 use crate::outbox::{Quota, RosterChange};
 use crate::outcome::Outcome;
-use crate::record::{GroupRecord, Subject, UserRecord, corrupt, read};
-use crate::tombstone::{TombstonedSubject, contains_user};
+use crate::record::{BanRecord, GroupRecord, LedgerRecord, Record as _, Subject, UserRecord, corrupt, read};
+use crate::tombstone::{TombstonedSubject, anonymize_actor, contains_user};
 use crate::view::View;
 
 /// Removes the profiles. The tombstones prevent new ones.
@@ -125,6 +125,10 @@ pub(crate) fn scrub(
                 .any(|number| contains_user(subjects, number))
             {
                 Ok(())
+            } else if matches!(keys::table(key), keys::BAN | keys::LEDGER)
+                && !keys::last_number(key).is_some_and(|number| contains_user(subjects, UserNumber(number)))
+            {
+                anonymize_sanction(batch, key, value, subjects)
             } else if keys::table(key) == keys::BAN {
                 batch.run(|view, effects| ban::remove(view, key, effects))
             } else {
@@ -132,4 +136,22 @@ pub(crate) fn scrub(
             }
         },
     )
+}
+
+/// Replaces the name in a ban or a mute that an erased user has imposed. The sanction stays.
+fn anonymize_sanction(
+    batch: &mut Batch<'_>,
+    key: &[u8],
+    value: &[u8],
+    subjects: &[TombstonedSubject<'_>],
+) -> Outcome<()> {
+    if keys::table(key) == keys::BAN {
+        let mut ban = BanRecord::decode(key, value)?;
+        anonymize_actor(ban.attribution.as_mut(), subjects);
+        batch.put(key, &ban)
+    } else {
+        let mut ledger = LedgerRecord::decode(key, value)?;
+        anonymize_actor(ledger.muted_by.as_deref_mut(), subjects);
+        batch.put(key, &ledger)
+    }
 }

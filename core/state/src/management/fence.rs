@@ -4,6 +4,7 @@
 
 use throng_planted::injected_bug;
 use throng_protocol::cluster::AffectedMembers;
+use throng_protocol::cluster::sanctions::Attribution;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, Permissions};
@@ -134,6 +135,7 @@ impl<'a> RightsChange<'a> {
             kicked: 0,
             muted: 0,
             muted_until: 0,
+            muted_by: None,
         });
         Ok(Self {
             view,
@@ -190,6 +192,7 @@ impl<'a> RightsChange<'a> {
     pub(super) fn mute(
         mut self,
         until_ms: u64,
+        muted_by: Box<Attribution>,
         effects: &mut Effects,
     ) -> Result<Option<QueuedChange>, ApplyError> {
         let slots = if until_ms == 0 {
@@ -200,6 +203,7 @@ impl<'a> RightsChange<'a> {
         let Some(slots) = slots else { return Ok(None) };
         let version = self.next_version()?;
         (self.ledger.muted, self.ledger.muted_until) = (version, until_ms);
+        self.ledger.muted_by = (until_ms != 0).then_some(muted_by);
         if until_ms == 0 {
             self.put(effects);
             return Ok(Some((version, Vec::new())));

@@ -1,11 +1,12 @@
 //! Mutes: until a given time, a member can read, but neither send nor change the group.
 
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, UserNumber};
 use throng_protocol::model::Permissions;
 
 use super::fence::{self, RightsChange, Target};
-use super::group;
+use super::{attribution, group};
 use crate::command::{ManagementCommand as Command, author};
 use crate::effect::Effects;
 use crate::keys;
@@ -20,7 +21,7 @@ pub(super) fn mute(
     view: &dyn View,
     target: &Target<'_>,
     until_ms: u64,
-    actor: Option<UserNumber>,
+    (actor, note): (Option<UserNumber>, &Note),
     proposed_ms: u64,
     effects: &mut Effects,
 ) -> Outcome {
@@ -42,8 +43,13 @@ pub(super) fn mute(
             sent: Vec::new(),
         });
     }
+    let group_ref = GroupRef {
+        app: target.app,
+        group: target.group,
+    };
+    let muted_by = Box::new(attribution::of_actor(view, group_ref, actor, note)?);
     let change = RightsChange::begin(view, target, record, proposed_ms)?;
-    let Some((version, sent)) = change.mute(until_ms, effects)? else {
+    let Some((version, sent)) = change.mute(until_ms, muted_by, effects)? else {
         return Err(fence::outbox_full(target.group));
     };
     Ok(Reply::Fenced {

@@ -205,8 +205,8 @@ pub(super) fn check_claims(
         let mut text = format!("{} may not do this in {}", claims.user, claims.group);
         if claims.permissions == Permissions::NONE && direct_users(&claims.group).is_some() {
             text.push_str(": the other user has blocked them, or their roles permit nothing");
-        } else if let Some((name, _)) = (Permissions::NAMES.iter())
-            .find(|(_, item)| permission.has(*item) && !claims.permissions.has(*item))
+        } else if let Some((name, _)) =
+            Permissions::named().find(|(_, item)| permission.has(*item) && !claims.permissions.has(*item))
         {
             text = format!("{text} without the permission `{name}`");
         }
@@ -293,6 +293,12 @@ impl TailRecord {
         self.tallied != Seq(0) && seq >= self.tallied
     }
 
+    /// Whether retention by count ignores an entry of this log.
+    pub(super) fn is_exempt(&self, seq: Seq, entry: &EntryRecord) -> bool {
+        let exempts_changes = self.exempt_from != Seq(0) && seq >= self.exempt_from;
+        entry.is_notice() || (exempts_changes && entry.kind != EntryKind::Message)
+    }
+
     /// Appends an entry, whose timestamp is already set. `clock_ms` is the shard clock of its idempotency record, or 0 without one.
     pub(super) fn append(
         &mut self,
@@ -325,7 +331,13 @@ impl TailRecord {
         self.counted += u64::from(entry.counts_as_unread());
         entry.counted = self.counted;
         self.bytes = self.bytes.saturating_add(entry.size());
-        self.news += u64::from(entry.is_notice());
+        if self.exempt_from == Seq(0)
+            && entry.kind != EntryKind::Message
+            && effects.level().exempts_changes_from_retention()
+        {
+            self.exempt_from = seq;
+        }
+        self.news += u64::from(self.is_exempt(seq, &entry));
         if entry.publication().is_none() {
             self.changed = entry.index;
         }

@@ -2,7 +2,7 @@
 
 use throng_planted::injected_bug;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserNumber};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::{
     ClusterVersion, EntryKind, Permissions, StoredOptions, check_attachments, check_extensions,
@@ -15,7 +15,7 @@ use crate::command::AppendMessage;
 use crate::effect::Effects;
 use crate::keys;
 use crate::outcome::{EarlyExit, Outcome};
-use crate::record::{ChangeStateRecord, EntryRecord, ExtensionRecord};
+use crate::record::{ChangeStateRecord, EntryRecord, ExtensionRecord, KeyOrigin, KeyProtection};
 use crate::reply::Reply;
 use crate::view::View;
 
@@ -201,19 +201,33 @@ fn init_change_state(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
     if !attachments.is_empty() {
         change_state.annotations.get_or_insert_default().attachments = attachments.to_vec();
     }
-    store_change_state(message.channel, seq, change_state, &message.expansion, effects);
+    let sender = message.claims.number;
+    store_change_state(
+        (message.channel, seq),
+        sender,
+        change_state,
+        &message.expansion,
+        effects,
+    );
 }
 
 /// Writes the change state of a new message, with its validated extensions.
 pub(super) fn store_change_state(
-    channel: ChannelNumber,
-    seq: Seq,
+    (channel, seq): (ChannelNumber, Seq),
+    sender: UserNumber,
     mut change_state: ChangeStateRecord,
     extensions: &[(String, String)],
     effects: &mut Effects,
 ) {
+    let origin = Some(KeyOrigin {
+        change: Seq(0),
+        protection: KeyProtection::of_app_keys(sender),
+    });
     for (key, value) in extensions {
-        let record = ExtensionRecord { value: value.clone() };
+        let record = ExtensionRecord {
+            value: value.clone(),
+            origin,
+        };
         effects.put(keys::extension(channel, seq, key), &record);
         // Neither can saturate: validation has bounded the extensions far below that.
         change_state.keys = change_state.keys.saturating_add(1);

@@ -8,18 +8,19 @@ use bytes::Bytes;
 use throng_planted::injected_bug;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts, UserNumber};
-use throng_protocol::limits::EXPANSION_KEYS_MAX;
+use throng_protocol::limits::{EXPANSION_KEYS_MAX, MESSAGE_CHANGES_MAX};
 use throng_protocol::model::{
-    Change, ClusterVersion, EntryKind, GrantClaims, GroupLimits, Hole, Mentions, MessageOptions, Permissions,
+    Change, ClusterVersion, EntryKind, GrantClaims, Hole, Mentions, MessageOptions, Permissions,
     StoredChange, StoredMentions, StoredOptions,
 };
 
 use super::admit::{AdmitOutcome, EntryRequest, NextEntry};
+use super::extension::Extensions;
 use super::sums::SumTree;
 use super::unread::RemovalBuffer;
 use super::{
-    ApplyContext, dedupe, files, mention, mention_history, publication, quote, thread, unread_mentions,
-    versions,
+    ApplyContext, dedupe, files, mention, mention_history, publication, quote, report, thread,
+    unread_mentions, versions,
 };
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
@@ -29,8 +30,7 @@ use crate::limits::PREVIOUS_MENTION_HASHES_MAX;
 use crate::message::append::Forecast;
 use crate::outcome::{EarlyExit, Outcome};
 use crate::record::{
-    ANY_USER, ChangeStateRecord, EntryRecord, ExtensionRecord, LogRecord, Record, TouchedKeys, corrupt, read,
-    read_present,
+    ANY_USER, ChangeStateRecord, EntryRecord, LogRecord, Record, TouchedKeys, read, read_present,
 };
 use crate::reply::Reply;
 use crate::view::View;
@@ -60,8 +60,7 @@ pub(super) fn change_with_original(
     let channel = message.channel;
     let target = message.target;
     let mut edit = load_target(cx.view, &next, channel, target, message.claims.number)?;
-    edit.authorize(&message.change.said, &message.claims)?;
-    edit.check(&message.change.said, &message.claims)?;
+    edit.admit(cx.level, &next.log, message)?;
     let Some(quoted) = quote::reserve(cx.view, channel, target.seq, &edit.entry, kind)? else {
         let text = "too many records wait for a shard with channels that quote the message";
         return Err(EarlyExit::refused(Code::Unavailable, text));
@@ -69,7 +68,7 @@ pub(super) fn change_with_original(
     let added_before = mention_history::mentions(target.seq, &edit.entry, &edit.change_state);
     let previous_hashes = update_indexes(cx, &next, message, &mut edit.entry, effects)?;
     let size = edit.entry.size();
-    let touched = edit.apply(message, effects)?;
+    let touched = edit.apply(message, next.head().next(), effects)?;
     next.resize(size, edit.entry.size());
     let epoch = next.log.epoch;
     let ts = next.ts;
@@ -127,9 +126,8 @@ pub(crate) fn forecast(view: &dyn View, level: ClusterVersion, message: &ChangeM
     };
     let change = &message.change.said;
     let claims = &message.claims;
-    let edit = load_target(view, &next, message.channel, message.target, claims.number)?;
-    edit.authorize(change, claims)?;
-    edit.check(change, claims)?;
+    let mut edit = load_target(view, &next, message.channel, message.target, claims.number)?;
+    edit.admit(level, &next.log, message)?;
     let removes = matches!(change, Change::Recall | Change::Delete);
     Ok(if removes && edit.entry.sender_number != claims.number {
         Forecast::Moderation
@@ -310,7 +308,51 @@ struct ChangeTarget<'a> {
     indexed: bool,
 }
 
-impl ChangeTarget<'_> {
+impl<'a> ChangeTarget<'a> {
+    /// Checks a change, and counts it if it is a member's.
+    fn admit(&mut self, level: ClusterVersion, log: &LogRecord, message: &ChangeMessage) -> Outcome<()> {
+        let (change, claims) = (&message.change.said, &message.claims);
+        self.authorize(change, claims)?;
+        self.check(change, claims)?;
+        if let Change::Expand { set, remove } = change
+            && level.protects_extensions()
+        {
+            for key in set.iter().map(|(key, _)| key).chain(remove) {
+                self.extensions().authorize(key, claims)?;
+            }
+        }
+        if level.exempts_changes_from_retention() && claims.number != UserNumber(0) {
+            self.count(change, log)?;
+        }
+        Ok(())
+    }
+
+    /// Counts a member's change. Where only retention by count bounds the log, it refuses one beyond the bound, unless it removes something.
+    fn count(&mut self, change: &Change, log: &LogRecord) -> Outcome<()> {
+        let mut is_removal = false;
+        let (count, name) = match change {
+            Change::Recall | Change::Delete => return Ok(()),
+            Change::Modify { .. } => (&mut self.change_state.edits, "edits"),
+            Change::Expand { set, remove } => {
+                for key in remove.iter().filter(|_| set.is_empty()) {
+                    is_removal |= self.extensions().get(key)?.is_some();
+                }
+                (
+                    &mut self.change_state.extension_changes,
+                    "changes of its extensions",
+                )
+            }
+        };
+        if *count >= MESSAGE_CHANGES_MAX && !is_removal && log.retention.max_entries.is_some() {
+            let text = format!(
+                "the message has had {MESSAGE_CHANGES_MAX} {name}, the limit in a channel with `max_entries`"
+            );
+            return Err(EarlyExit::refused(Code::GroupLimit, text));
+        }
+        *count = count.saturating_add(1);
+        Ok(())
+    }
+
     /// Checks that the author of the change may make it, and that the message is not already removed.
     fn authorize(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
         // A recalled message may still be deleted, which replaces the reason of its hole.
@@ -361,10 +403,9 @@ impl ChangeTarget<'_> {
         checked.map_err(|error| EarlyExit::refused(Code::InvalidField, error.to_string()))
     }
 
-    /// Applies the change to the message. Returns the body of the change entry.
-    fn apply(&mut self, message: &ChangeMessage, effects: &mut Effects) -> Outcome<Bytes> {
+    /// Applies the change, which becomes the entry `change_seq`, to the message. Returns the body of that entry.
+    fn apply(&mut self, message: &ChangeMessage, change_seq: Seq, effects: &mut Effects) -> Outcome<Bytes> {
         let change = &message.change.said;
-        let claims = &message.claims;
         match change {
             Change::Modify { body, .. } => {
                 // The push text described the old body.
@@ -384,29 +425,51 @@ impl ChangeTarget<'_> {
                     Change::Recall => Hole::Recalled,
                     _ => Hole::Deleted,
                 };
-                super::report::close(self.view, self.channel, self.seq, effects)?;
-                publication::purge(self.view, self.channel, self.seq, self.seq.next(), effects)?;
-                if let Some(annotations) = &self.change_state.annotations {
-                    let owner = (self.channel, self.entry.sender_number);
-                    files::release(
-                        self.view,
-                        owner,
-                        self.seq,
-                        annotations,
-                        message.proposed_ms,
-                        effects,
-                    )?;
-                }
+                self.release_attached(message, effects)?;
                 self.clear_content(hole, effects)?;
             }
             Change::Expand { set, remove } => {
-                let limits = claims.limits.unwrap_or_default();
-                self.update_extensions(set, remove, limits, effects)?;
+                let extensions = self.extensions();
+                extensions.update(
+                    (message, change_seq),
+                    set,
+                    remove,
+                    &mut self.change_state,
+                    effects,
+                )?;
                 let keys = set.iter().map(|(key, _)| key).chain(remove).cloned().collect();
                 return Ok(TouchedKeys { keys }.encode(effects.level()));
             }
         }
         Ok(Bytes::new())
+    }
+
+    /// Removes the report, the annotations and the files of a message that is being removed. If the sender removes it, the report
+    /// stays, with the files of its evidence.
+    fn release_attached(&self, message: &ChangeMessage, effects: &mut Effects) -> Result<(), ApplyError> {
+        let Self {
+            view, channel, seq, ..
+        } = *self;
+        let (actor, sender) = (message.claims.number, self.entry.sender_number);
+        let keeps_report =
+            effects.level().keeps_report_evidence() && actor == sender && actor != UserNumber(0);
+        if !keeps_report {
+            report::close(view, channel, seq, message.proposed_ms, effects)?;
+        }
+        publication::purge(view, channel, seq, seq.next(), effects)?;
+        if let Some(annotations) = &self.change_state.annotations
+            && !(keeps_report && report::holds_files(view, channel, seq)?)
+        {
+            files::release(
+                view,
+                (channel, sender),
+                seq,
+                &annotations.attachments,
+                message.proposed_ms,
+                effects,
+            )?;
+        }
+        Ok(())
     }
 
     fn put_body(&mut self, body: Bytes, effects: &mut Effects) {
@@ -444,57 +507,13 @@ impl ChangeTarget<'_> {
         Ok(())
     }
 
-    fn value(&self, key: &str) -> Result<Option<String>, ApplyError> {
-        let record = keys::extension(self.channel, self.seq, key);
-        Ok(read::<ExtensionRecord>(self.view, &record)?.map(|record| record.value))
-    }
-
-    /// Sets and removes extensions. Refused if the message would have too many.
-    fn update_extensions(
-        &mut self,
-        set: &[(String, String)],
-        remove: &[String],
-        limits: GroupLimits,
-        effects: &mut Effects,
-    ) -> Outcome<()> {
-        let before = usize::from(self.change_state.keys);
-        let mut count = usize::from(self.change_state.keys);
-        let mut bytes = u64::from(self.change_state.keys_bytes);
-        let size = |key: &str, value: &str| (key.len() + value.len()) as u64;
-        let mut removed = Vec::new();
-        for key in remove {
-            if let Some(value) = self.value(key)? {
-                count = count.saturating_sub(1);
-                bytes = bytes.saturating_sub(size(key, &value));
-                removed.push(keys::extension(self.channel, self.seq, key));
-            }
+    fn extensions(&self) -> Extensions<'a> {
+        Extensions {
+            view: self.view,
+            channel: self.channel,
+            seq: self.seq,
+            sender: self.entry.sender_number,
+            version: self.change_state.version,
         }
-        for (key, value) in set {
-            match self.value(key)? {
-                Some(before) => bytes = bytes.saturating_sub(size(key, &before)),
-                None => count += 1,
-            }
-            bytes += size(key, value);
-        }
-        if count > EXPANSION_KEYS_MAX {
-            let text = format!("the message would have {count} keys, {EXPANSION_KEYS_MAX} are allowed");
-            return Err(EarlyExit::refused(Code::ExpansionFull, text));
-        }
-        // A message that exceeds a lowered limit can still be changed, as long as its number of keys does not grow.
-        let max = limits.max_extension_keys();
-        if count > max && count > before {
-            let text = format!("the message would have {count} keys, the group allows {max}");
-            return Err(EarlyExit::refused(Code::GroupLimit, text));
-        }
-        removed.into_iter().for_each(|key| effects.delete(key));
-        for (key, value) in set {
-            let record = ExtensionRecord { value: value.clone() };
-            effects.put(keys::extension(self.channel, self.seq, key), &record);
-        }
-        let key = keys::change_state(self.channel, self.seq);
-        let too_large = || corrupt(&key, "its expansion is too large".to_owned());
-        self.change_state.keys = u16::try_from(count).map_err(|_| too_large())?;
-        self.change_state.keys_bytes = u32::try_from(bytes).map_err(|_| too_large())?;
-        Ok(())
     }
 }

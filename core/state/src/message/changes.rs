@@ -278,7 +278,7 @@ pub(crate) fn extensions(
         for (key, value) in found {
             let name = keys::extension_key(&key);
             let name = name.ok_or_else(|| corrupt(&key, "not an expansion key".to_owned()))?;
-            let ExtensionRecord { value } = ExtensionRecord::decode(&key, &value)?;
+            let ExtensionRecord { value, .. } = ExtensionRecord::decode(&key, &value)?;
             bytes = bytes.saturating_add(name.len() + value.len());
             if bytes > bytes_target && !pairs.is_empty() {
                 return Ok((pairs, true));

@@ -1,6 +1,7 @@
 //! Applies outbox records from other shards to a message shard, exactly once and in order.
 
 use throng_protocol::code::Code;
+use throng_protocol::ids::UserNumber;
 use throng_protocol::ids::{GroupRef, ShardId};
 
 use super::roster::RosterImpact;
@@ -83,7 +84,8 @@ fn apply_delivery(cx: &ApplyContext<'_>, delivery: &Delivery, effects: &mut Effe
         Delivery::Retain {
             channel, retention, ..
         } => retained::set(cx.view, *channel, *retention, effects)?,
-        Delivery::DeleteMessages(deletion) => ban_scan::enqueue(cx, deletion, effects)?,
+        Delivery::DeleteMessages(deletion) => ban_scan::enqueue_ban(cx, deletion, UserNumber(0), effects)?,
+        Delivery::DeleteMessagesBy(deletion, by) => ban_scan::enqueue_ban(cx, deletion, *by, effects)?,
         Delivery::Mention { .. } | Delivery::Unmention { .. } => {
             return Err(EarlyExit::refused(
                 Code::Internal,

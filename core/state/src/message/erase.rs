@@ -3,7 +3,7 @@
 //! Names are replaced, never removed: a message without targets would be public. Entries keep the sender's number, on which unread
 //! counts depend. A message is deleted by an ordinary change of the app, so counts, quotes and clients follow as usual.
 
-mod extensions;
+pub(super) mod extensions;
 
 use bytes::Bytes;
 use throng_protocol::cluster::{UpdateTarget, erased_user};
@@ -51,14 +51,16 @@ impl Scrub<'_> {
                 } else if let Some(index) = keys::mention_index(key) {
                     batch.run(|_, effects| self.mention(key, value, index, effects))
                 } else if let Some(position) = keys::report_position(key) {
-                    batch.run(|_, effects| {
-                        report::scrub(
+                    let report = ReportRecord::decode(key, value)?;
+                    batch.run(|view, effects| {
+                        Ok(report::scrub(
+                            view,
                             position,
-                            &ReportRecord::decode(key, value)?,
+                            &report,
                             self.subjects,
+                            self.now_ms,
                             effects,
-                        );
-                        Ok(())
+                        )?)
                     })
                 } else if keys::table(key) == keys::EVENT {
                     let scrubbed = event_log::scrub(key, value, self.subjects)?;
@@ -201,7 +203,7 @@ impl Scrub<'_> {
     }
 }
 
-/// Deletes messages by ordinary changes in the name of the app, within one step of a scan.
+/// Removes messages and extension keys by ordinary changes in the name of the app, within one step of a scan.
 pub(super) struct AppDeletion<'a> {
     /// The log index of the step.
     pub(super) index: u64,
@@ -213,7 +215,7 @@ pub(super) struct AppDeletion<'a> {
 }
 
 impl AppDeletion<'_> {
-    /// Deletes a message. Returns `false` if its content is gone already.
+    /// Deletes a message. Returns `false` if its content is gone already, and no report keeps a copy.
     pub(super) fn delete(
         &self,
         view: &dyn View,
@@ -225,9 +227,29 @@ impl AppDeletion<'_> {
         let tail: TailRecord = read_present(view, &keys::tail(channel))?;
         let change_state: ChangeStateRecord =
             read(view, &keys::change_state(channel, seq))?.unwrap_or_default();
-        if seq < tail.oldest || change_state.hole != Hole::None {
+        let is_deletable = match change_state.hole {
+            Hole::None => true,
+            Hole::Recalled => view.get(&keys::report(channel, seq))?.is_some(),
+            _ => false,
+        };
+        if seq < tail.oldest || !is_deletable {
             return Ok(false);
         }
+        self.change(view, log, seq, Change::Delete, effects)
+            .map(|()| true)
+    }
+
+    /// Changes a retained message.
+    pub(super) fn change(
+        &self,
+        view: &dyn View,
+        log: &LogRecord,
+        seq: Seq,
+        change: Change,
+        effects: &mut Effects,
+    ) -> Outcome<()> {
+        let channel = log.info.number;
+        let tail: TailRecord = read_present(view, &keys::tail(channel))?;
         let message = ChangeMessage {
             channel,
             claims: GrantClaims {
@@ -252,7 +274,9 @@ impl AppDeletion<'_> {
                 epoch: log.epoch,
                 seq,
             },
-            change: Change::Delete.into(),
+            change: change.into(),
+            note: None,
+            lock: None,
         };
         let cx = ApplyContext {
             view,
@@ -260,7 +284,7 @@ impl AppDeletion<'_> {
             bounds: self.bounds,
             level: effects.level(),
         };
-        change::change(&cx, &message, effects).map(|_| true)
+        change::change(&cx, &message, effects).map(drop)
     }
 }
 

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Position, Seq, ShardId, UserNumber};
-use throng_protocol::model::{Annotations, Attachment, GrantClaims, Permissions, check_upload};
+use throng_protocol::model::{Attachment, GrantClaims, Permissions, check_upload};
 
 use super::{admit, rights, target};
 use crate::batch::Batch;
@@ -242,10 +242,20 @@ pub fn of_message(
         let change_state: ChangeStateRecord =
             read(view, &keys::change_state(channel, seq))?.unwrap_or_default();
         let attachments = change_state.annotations.unwrap_or_default().attachments;
-        let user = uploader(view, (channel, sender), seq, &attachments)?;
-        attached(view, (channel, user), &attachments, FileState::Bound(seq)).map(named_files)
+        bound(view, (channel, sender), seq, &attachments)
     };
     verdict(files())
+}
+
+/// The files of the attachments of the message at `seq`.
+pub(crate) fn bound(
+    view: &dyn View,
+    (channel, sender): (ChannelNumber, UserNumber),
+    seq: Seq,
+    attachments: &[Attachment],
+) -> Outcome<Vec<NamedFile>> {
+    let user = uploader(view, (channel, sender), seq, attachments)?;
+    attached(view, (channel, user), attachments, FileState::Bound(seq)).map(named_files)
 }
 
 /// Queues the files of a message that is being removed.
@@ -253,12 +263,12 @@ pub(super) fn release(
     view: &dyn View,
     (channel, sender): (ChannelNumber, UserNumber),
     seq: Seq,
-    annotations: &Annotations,
+    attachments: &[Attachment],
     now_ms: u64,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
-    let user = uploader(view, (channel, sender), seq, &annotations.attachments)?;
-    for id in annotations.attachments.iter().flat_map(Attachment::files) {
+    let user = uploader(view, (channel, sender), seq, attachments)?;
+    for id in attachments.iter().flat_map(Attachment::files) {
         let file = FileKey::new(channel, user, id);
         if let Some(found) = record(view, file)? {
             found.advance(file, FileState::Queued, now_ms, effects);

@@ -123,7 +123,13 @@ impl ImportItem<'_> {
             ..ChangeStateRecord::default()
         };
         if change_state != ChangeStateRecord::default() || !message.expansion.is_empty() {
-            append::store_change_state(channel, seq, change_state, &message.expansion, effects);
+            append::store_change_state(
+                (channel, seq),
+                message.sender_number,
+                change_state,
+                &message.expansion,
+                effects,
+            );
         }
         unread::index_entry(view, channel, seq, &entry, effects)?;
         if self.log.capped {

@@ -73,6 +73,7 @@ pub(crate) fn empty_tail(level: ClusterVersion) -> TailRecord {
         gone: 0,
         changed: 0,
         spoken: Seq(0),
+        exempt_from: Seq(0),
     }
 }
 

@@ -10,10 +10,11 @@ use throng_planted::injected_bug;
 use throng_protocol::cluster::erased_user;
 use throng_protocol::cluster::events::EventType;
 use throng_protocol::cluster::reactions::ReactionState;
+use throng_protocol::cluster::reports::Stamp;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
 use throng_protocol::limits::REACTIONS_MAX;
-use throng_protocol::model::{Permissions, ReactionAction, ReactionName};
+use throng_protocol::model::{ClusterVersion, Permissions, ReactionAction, ReactionName};
 
 use super::target;
 use crate::batch::Batch;
@@ -28,7 +29,7 @@ use crate::record::{
     AnnotationsRecord, EventReference, IndexRecord, LogRecord, ReactionCountEntry, ReactionReference,
     ReactorRecord, Record as _, Stream, corrupt, read, read_present,
 };
-use crate::tombstone::TombstonedSubject;
+use crate::tombstone::{TombstonedSubject, redact_erased};
 use crate::view::View;
 
 /// The result of a [`ReactCommand`].
@@ -52,7 +53,12 @@ pub(crate) fn react(
     let channel = command.channel;
     let seq = command.position.seq;
     let user = command.claims.number;
-    let entry = target::visible_message(view, &authorized_log(view, command)?, command.position, user)?;
+    let entry = target::visible_message(
+        view,
+        &authorized_log(view, effects.level(), command)?,
+        command.position,
+        user,
+    )?;
     target::require_content(view, channel, seq)?;
     let mut record: AnnotationsRecord = read(view, &keys::annotations(channel, seq))?.unwrap_or_default();
     let generation = record.find(&command.reaction).map(|live| live.generation);
@@ -60,7 +66,7 @@ pub(crate) fn react(
     let has_reacted = generation.is_some() && view.get(&reactor.key())?.is_some();
     let before = record.revision;
     match command.action {
-        ReactionAction::Add if !has_reacted => record.add(reactor, command, effects)?,
+        ReactionAction::Add if !has_reacted => record.add(reactor, index, command, effects)?,
         ReactionAction::Remove if has_reacted => record.remove(reactor, effects),
         ReactionAction::Clear if generation.is_some() => record.clear(reactor, effects),
         _ => {}
@@ -80,7 +86,7 @@ pub(crate) fn react(
 }
 
 /// The log of a command's channel, if the holder of the grant may act there.
-fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord> {
+fn authorized_log(view: &dyn View, level: ClusterVersion, command: &ReactCommand) -> Outcome<LogRecord> {
     let channel = command.channel;
     let claims = &command.claims;
     let now_ms = command.proposed_ms;
@@ -89,6 +95,11 @@ fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord>
     let permission = match command.action {
         ReactionAction::Clear => Permissions::DELETE,
         _ if is_app => return Err(EarlyExit::refused(Code::Forbidden, "only members have reactions")),
+        ReactionAction::Add
+            if level.protects_extensions() && !claims.permissions.has(Permissions::EXPAND) =>
+        {
+            Permissions::REACT
+        }
         ReactionAction::Add => Permissions::EXPAND,
         ReactionAction::Remove => Permissions::NONE,
     };
@@ -114,9 +125,15 @@ impl AnnotationsRecord {
         counts.position(|live| live.generation == reactor.generation)
     }
 
-    fn add(&mut self, reactor: Reactor, command: &ReactCommand, effects: &mut Effects) -> Outcome<()> {
+    fn add(
+        &mut self,
+        reactor: Reactor,
+        index: u64,
+        command: &ReactCommand,
+        effects: &mut Effects,
+    ) -> Outcome<()> {
         match self.position(reactor) {
-            Some(index) => self.counts[index].count += 1,
+            Some(position) => self.counts[position].count += 1,
             None if self.counts.len() >= REACTIONS_MAX => {
                 let text = format!("the message already has {REACTIONS_MAX} different reactions");
                 return Err(EarlyExit::refused(Code::ReactionsFull, text));
@@ -129,7 +146,11 @@ impl AnnotationsRecord {
         }
         self.revision += 1;
         let user = command.claims.user.clone();
-        effects.put(reactor.key(), &ReactorRecord { user });
+        let stamp = Stamp {
+            index,
+            at_ms: command.proposed_ms,
+        };
+        effects.put(reactor.key(), &ReactorRecord { user, stamp });
         effects.put(reactor.index_key(), &IndexRecord {});
         Ok(())
     }
@@ -186,27 +207,38 @@ pub(super) fn erase(
             }
             let reactor = Reactor::from_key(&key);
             let reactor = reactor.ok_or_else(|| corrupt(&key, "the key has no reactor".to_owned()))?;
-            batch.run(|view, effects| {
-                let key = keys::annotations(reactor.channel, reactor.seq);
-                let mut record: AnnotationsRecord = read(view, &key)?.unwrap_or_default();
-                let before = record.revision;
-                record.remove(reactor, effects);
-                // The purge of a deleted channel may have passed these tables already.
-                if record.revision != before && view.get(&keys::log(reactor.channel))?.is_some() {
-                    record.enqueue(reactor.channel, reactor.seq, index, effects);
-                    effects.put(key, &record);
-                }
-                Ok(())
-            })?;
+            batch.run(|view, effects| withdraw(view, reactor, index, effects))?;
         }
     }
     Ok(None)
 }
 
-/// The events of the counts that a `command`, or else a step of an erasure, has written.
+/// Removes a user's reaction without a request of that user, at a log index.
+pub(super) fn withdraw(view: &dyn View, reactor: Reactor, index: u64, effects: &mut Effects) -> Outcome<()> {
+    let key = keys::annotations(reactor.channel, reactor.seq);
+    let mut record: AnnotationsRecord = read(view, &key)?.unwrap_or_default();
+    let before = record.revision;
+    record.remove(reactor, effects);
+    // The purge of a deleted channel may have passed these tables already.
+    if record.revision != before && view.get(&keys::log(reactor.channel))?.is_some() {
+        record.enqueue(reactor.channel, reactor.seq, index, effects);
+        effects.put(key, &record);
+    }
+    Ok(())
+}
+
+/// The kinds of command that change reactions.
+#[derive(Clone, Copy)]
+pub(crate) enum ReactionCause<'a> {
+    Command(&'a ReactCommand),
+    Erasure,
+    Cleanup,
+}
+
+/// The events of the counts that a command has written.
 pub(crate) fn events(
     view: &dyn View,
-    command: Option<&ReactCommand>,
+    cause: ReactionCause<'_>,
     effects: &[Effect],
 ) -> Result<Vec<(Stream, EventReference)>, ApplyError> {
     let mut events = Vec::new();
@@ -222,7 +254,7 @@ pub(crate) fn events(
             continue;
         };
         let before: AnnotationsRecord = read(view, key)?.unwrap_or_default();
-        let (kind, by, reaction) = if let Some(command) = command {
+        let (kind, by, reaction) = if let ReactionCause::Command(command) = cause {
             let kind = match command.action {
                 ReactionAction::Add => EventType::ReactionAdded,
                 ReactionAction::Remove => EventType::ReactionRemoved,
@@ -234,7 +266,11 @@ pub(crate) fn events(
         } else if let Some(reactor) = removed
             && let Some(index) = before.position(reactor)
         {
-            let by = (erased_user(), reactor.user);
+            let user = match (cause, read::<ReactorRecord>(view, &reactor.key())?) {
+                (ReactionCause::Cleanup, Some(record)) => redact_erased(view, record.user, reactor.user)?,
+                _ => erased_user(),
+            };
+            let by = (user, reactor.user);
             (EventType::ReactionRemoved, by, &before.counts[index].reaction)
         } else {
             continue;

@@ -236,7 +236,7 @@ impl<'a> Log<'a> {
                     break;
                 }
             }
-            totals.subtract(&entry);
+            totals.subtract(&entry, self.tail.is_exempt(seq, &entry));
             removable.push((seq, entry));
             seq = seq.next();
         }
@@ -252,7 +252,10 @@ impl<'a> Log<'a> {
                 uncounted.purge(seq, &entry, effects)?;
             }
             self.tail.bytes = self.tail.bytes.saturating_sub(entry.size());
-            self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_notice()));
+            self.tail.news = self
+                .tail
+                .news
+                .saturating_sub(u64::from(self.tail.is_exempt(seq, &entry)));
             mention::delete_local_record(&self.record.info.app, &self.record.info.group, &entry, effects);
             thread::unindex(self.channel, seq, &entry, effects);
             if injected_bug!("sweep_forgets_keys") {
@@ -320,15 +323,10 @@ impl<'a> Log<'a> {
             until = until.min(*seq);
         }
         for (seq, sender, annotations) in attached.iter().filter(|(seq, ..)| *seq < until) {
-            let owner = (self.channel, *sender);
-            files::release(
-                self.view,
-                owner,
-                *seq,
-                annotations,
-                self.leader_now.millis(),
-                effects,
-            )?;
+            if !report::holds_files(self.view, self.channel, *seq)? {
+                let (owner, now_ms) = ((self.channel, *sender), self.leader_now.millis());
+                files::release(self.view, owner, *seq, &annotations.attachments, now_ms, effects)?;
+            }
         }
         let in_range = found.into_iter().filter(|(seq, _)| *seq < until);
         in_range.for_each(|(_, key)| effects.delete(key));
@@ -358,15 +356,16 @@ impl<'a> Log<'a> {
 }
 
 /// The totals for retention by count and by size. `Quoted` notices do not count: otherwise a user could empty a channel that they cannot
-/// even read, by changing a message that it quotes. Neither do publications, so that reactions evict no message.
+/// even read, by changing a message that it quotes. Neither do publications and, from cluster version 5, changes, so that neither
+/// reactions nor the removal of spam evict a message.
 struct RetainedTotals {
     entries: u64,
     bytes: u64,
 }
 
 impl RetainedTotals {
-    fn subtract(&mut self, entry: &EntryRecord) {
-        self.entries = self.entries.saturating_sub(u64::from(!entry.is_notice()));
+    fn subtract(&mut self, entry: &EntryRecord, is_exempt: bool) {
+        self.entries = self.entries.saturating_sub(u64::from(!is_exempt));
         self.bytes = self.bytes.saturating_sub(entry.size());
     }
 }

@@ -12,7 +12,7 @@ use crate::record::{ChangeStateRecord, EntryRecord, LogRecord, TailRecord, read,
 use crate::view::View;
 
 /// The log of a channel of a grant's group.
-pub(super) fn log_of_group(
+pub(crate) fn log_of_group(
     view: &dyn View,
     channel: ChannelNumber,
     claims: &GrantClaims,

@@ -5,7 +5,7 @@ use throng_protocol::cluster::{ErasureNotice, ErasurePhase, NameDigest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 
-use super::{query, rate_limits};
+use super::{query, rate_limits, suspensions};
 use crate::command::ClusterKey;
 use crate::command::erasure::JobCommand;
 use crate::effect::Effects;
@@ -30,6 +30,7 @@ pub(super) fn apply(view: &dyn View, index: u64, command: &JobCommand, effects: 
         } => {
             if let Some(number) = number {
                 rate_limits::remove_user(view, index, app, *number, effects)?;
+                suspensions::erase(view, app, *number, effects)?;
             }
             begin(view, (app, user), *number, *messages, *proposed_ms, effects)
         }

@@ -17,7 +17,7 @@ use crate::record::{
     AppSettingsRecord, ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord,
     LogRecord, ReactionReference, Record, ReportReference, Stream, TailRecord, read, scan_records,
 };
-use crate::tombstone::{is_erased, redact_erased};
+use crate::tombstone::{is_erased, redact_actor, redact_erased};
 use crate::view::View;
 use crate::{event_log, keys};
 
@@ -152,7 +152,10 @@ impl PageReader<'_> {
             let Some((kind, subject)) = self.resolve(reference, member)? else {
                 continue;
             };
-            self.bytes += size(&subject);
+            let mut attribution = record.attribution.clone();
+            redact_actor(self.view, attribution.as_deref_mut())?;
+            let note = attribution.as_ref().map(|attribution| &attribution.note);
+            self.bytes += size(&subject) + note.map_or(0, |note| note.staff.len() + note.reason.len());
             if self.bytes > EVENT_PAGE_BYTES_TARGET && !self.page.events.is_empty() {
                 return Ok(false);
             }
@@ -162,6 +165,7 @@ impl PageReader<'_> {
                 at_ms,
                 kind,
                 subject,
+                attribution,
             });
         }
         self.page.next = first_of(index + 1);
@@ -224,6 +228,11 @@ impl PageReader<'_> {
                     },
                 ))
             }
+            EventReference::Suspension {
+                user,
+                number,
+                until_ms,
+            } => self.suspension(user, *number, *until_ms)?,
             EventReference::Report(report) => self.report(report)?,
             EventReference::Reaction(reaction) => self.reaction(reaction)?,
             EventReference::Pin(pin) => {
@@ -236,6 +245,26 @@ impl PageReader<'_> {
             }
             _ => None,
         })
+    }
+
+    /// The event of a suspension or of its lifting; `None` if the filter does not select it.
+    fn suspension(
+        &self,
+        user: &UserId,
+        number: UserNumber,
+        until_ms: u64,
+    ) -> Result<Option<(EventType, EventSubject)>, ApplyError> {
+        let kind = match until_ms {
+            0 => EventType::UserUnsuspended,
+            _ => EventType::UserSuspended,
+        };
+        let user = redact_erased(self.view, user.clone(), number)?;
+        let subject = EventSubject::Suspension {
+            user,
+            number,
+            until_ms,
+        };
+        Ok(self.query.filter.matches(kind, None).then_some((kind, subject)))
     }
 
     /// The event of a report or of its close; `None` if the filter does not select it.
@@ -378,6 +407,6 @@ fn size(subject: &EventSubject) -> usize {
                 ..
             } => reaction.as_str().len() + event.message.as_ref().map_or(0, |message| message.size()),
             EventSubject::Member { roles, .. } => roles.iter().map(|role| role.as_str().len() + 1).sum(),
-            EventSubject::Group { .. } | EventSubject::User(_) => 0,
+            EventSubject::Group { .. } | EventSubject::User(_) | EventSubject::Suspension { .. } => 0,
         }
 }

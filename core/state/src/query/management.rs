@@ -171,11 +171,15 @@ pub(super) fn member_info(
     MemberRecord { since, name }: MemberRecord,
 ) -> Result<MemberInfo, ApplyError> {
     let ledger = read::<LedgerRecord>(view, &keys::ledger(app, group, number))?;
+    let (muted_until, mut muted_by) =
+        ledger.map_or((0, None), |ledger| (ledger.muted_until, ledger.muted_by));
+    crate::tombstone::redact_actor(view, muted_by.as_deref_mut())?;
     Ok(MemberInfo {
         user: name,
         number,
         since,
-        muted_until: ledger.map_or(0, |ledger| ledger.muted_until),
+        muted_until,
+        muted_by,
         roles: role::assigned(view, app, group, number)?
             .into_iter()
             .map(|(assigned, _)| assigned.role)

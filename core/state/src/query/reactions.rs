@@ -4,7 +4,7 @@ use throng_protocol::cluster::reactions::{OwnReactionSet, OwnReactionsPage, Reac
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, UserNumber};
 use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX, REACTIONS_MAX, REACTORS_LISTED_MAX};
-use throng_protocol::model::{ClusterVersion, ReactionName};
+use throng_protocol::model::ReactionName;
 
 use super::message::is_hidden_from;
 use crate::command::ReactCommand;
@@ -38,7 +38,7 @@ pub fn forecast_reaction(
         view,
         0,
         command,
-        &mut Effects::at(ClusterVersion::V4),
+        &mut Effects::at(crate::cluster_version::read(view)?),
     ))
 }
 
@@ -84,7 +84,7 @@ fn reactor_page(view: &dyn View, channel: ChannelNumber, query: &ReactorsQuery) 
     let found = view.scan(&from, &to, limit + 1)?;
     for (key, value) in found.iter().take(limit) {
         let number = UserNumber(keys::last_number(key).unwrap_or_default());
-        let ReactorRecord { user } = ReactorRecord::decode(key, value)?;
+        let ReactorRecord { user, .. } = ReactorRecord::decode(key, value)?;
         page.users.push(redact_erased(view, user, number)?);
         if found.len() > limit {
             page.next = number;

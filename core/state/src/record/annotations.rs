@@ -44,6 +44,8 @@ pub struct ReactionCountEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReactorRecord {
     pub user: UserId,
+    #[serde(with = "Since::<5>")]
+    pub stamp: Stamp,
 }
 
 /// Message: an index entry that consists of its key: a user's reaction, a pin, a queued file, or the mark of unpublished annotations.

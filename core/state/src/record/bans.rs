@@ -11,6 +11,12 @@ pub struct BanRecord {
     pub until_ms: u64,
     /// Whether it is part of the group's [`BanCountRecord`].
     pub is_counted: bool,
+    /// `None` below cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub attribution: Option<Attribution>,
+    /// Whether members can neither lift nor replace it.
+    #[serde(with = "Since::<5>")]
+    pub is_locked: bool,
 }
 
 impl BanRecord {
@@ -32,7 +38,7 @@ pub struct BanCountRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BanExpiryRecord {}
 
-/// Message: one pass over the recent entries of a group's channels, which deletes the messages of its [`ScanTargetRecord`]s.
+/// Message: one cleanup of a group or an app, which removes the recent writes of its [`ScanTargetRecord`]s.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageScanRecord {
     /// The earliest `from_ms` of its targets.
@@ -41,13 +47,35 @@ pub struct MessageScanRecord {
     pub channels: Vec<(ChannelNumber, Option<Seq>)>,
     /// Whether it has had a step. Further bans can join it only before that.
     pub is_started: bool,
+    /// The work that follows `channels`.
+    #[serde(with = "Since::<5>")]
+    pub phase: ScanPhase,
 }
 
-/// Message: the messages of one user that a scan deletes. An erasure keeps it, like the sender's number in those messages.
+/// The phases of a scan, in order. Each has the key at which it continues; an empty one is its start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScanPhase {
+    /// Finding the recently written channels of an app, after this one. A group's scan is given its channels instead.
+    Channels(ChannelNumber),
+    /// Reading the last channels. It is the only phase below cluster version 5.
+    #[default]
+    Entries,
+    Reports(Bytes),
+    /// The first target's reactions. A finished target is deleted.
+    Reactions(Bytes),
+}
+
+/// Message: the writes of one user that a scan removes. An erasure keeps it, like the sender's number in those messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanTargetRecord {
     /// The earliest time of such a message, Unix milliseconds.
     pub from_ms: u64,
     /// The Raft log index of the fence that ended the user's membership. Later messages belong to a new one.
     pub fence_index: u64,
+    /// The end of a suspension, Unix milliseconds. Later writes stay.
+    #[serde(with = "Since::<5>")]
+    pub until_ms: Option<u64>,
+    /// The member who banned the user; 0 for the app. The reports of that member's own messages stay.
+    #[serde(with = "Since::<5>")]
+    pub by: UserNumber,
 }

@@ -185,6 +185,9 @@ pub enum Delivery {
     /// To each message shard with channels of a group: deletes the recent messages of banned users. From cluster version 4 on.
     #[doc(hidden)]
     DeleteMessages(Box<MessageDeletion>),
+    /// [`Self::DeleteMessages`] with the member who banned the users. From cluster version 5.
+    #[doc(hidden)]
+    DeleteMessagesBy(Box<MessageDeletion>, UserNumber),
 }
 
 /// The content of [`Delivery::DeleteMessages`].
@@ -228,6 +231,7 @@ impl Delivery {
             }
             Self::Tokens(_) | Self::Roster(_) => ClusterVersion::V3,
             Self::Resync(_) | Self::DeleteMessages(_) => ClusterVersion::V4,
+            Self::DeleteMessagesBy(..) => ClusterVersion::V5,
         }
     }
 
@@ -261,7 +265,9 @@ impl Delivery {
                 app, group, version, ..
             } => Some((app, group, *version)),
             Self::Roster(update) => Some((&update.app, &update.group, update.version)),
-            Self::DeleteMessages(deletion) => Some((&deletion.app, &deletion.group, deletion.version)),
+            Self::DeleteMessages(deletion) | Self::DeleteMessagesBy(deletion, _) => {
+                Some((&deletion.app, &deletion.group, deletion.version))
+            }
             Self::OpenChannel { .. }
             | Self::Quotes { .. }
             | Self::Quoted { .. }

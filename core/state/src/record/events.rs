@@ -12,6 +12,9 @@ pub struct EventRecord {
     pub at_ms: u64,
     /// The references, in the order of their events.
     pub references: Vec<EventReference>,
+    /// The actor and reason, if the command is a sanction.
+    #[serde(with = "Since::<5>")]
+    pub attribution: Option<Box<Attribution>>,
 }
 
 /// The stored form of one event, or of one for each of several members.
@@ -65,6 +68,13 @@ pub enum EventReference {
     /// A message was pinned or unpinned. From cluster version 4.
     #[doc(hidden)]
     Pin(PinReference),
+    /// A suspension, or with an `until_ms` of 0 its lifting. An erasure replaces the name. From cluster version 5.
+    #[doc(hidden)]
+    Suspension {
+        user: UserId,
+        number: UserNumber,
+        until_ms: u64,
+    },
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

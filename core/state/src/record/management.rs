@@ -185,6 +185,9 @@ pub struct LedgerRecord {
     pub muted: u64,
     /// The end of the user's mute, Unix milliseconds; 0 for none.
     pub muted_until: u64,
+    /// The actor and reason of the mute; `None` without one, and below cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub muted_by: Option<Box<Attribution>>,
 }
 
 /// Management: a role of a group.

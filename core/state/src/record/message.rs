@@ -50,7 +50,8 @@ pub struct TailRecord {
     pub counted: u64,
     /// The total size of the retained message bodies.
     pub bytes: u64,
-    /// The number of retained [`EntryKind::Quoted`] entries and publications.
+    /// The number of retained entries that retention by count ignores: [`EntryKind::Quoted`] notices, publications, and the changes from
+    /// `exempt_from` on.
     pub news: u64,
     /// Replaces `due` from cluster version 2 on: the shard clock in the idempotency record of the entry after `expired`.
     #[serde(with = "Since::<2>")]
@@ -69,6 +70,9 @@ pub struct TailRecord {
     /// or the backfill sets it.
     #[serde(with = "Since::<2>")]
     pub spoken: Seq,
+    /// The first change that was appended at cluster version 5; 0 for none.
+    #[serde(with = "Since::<5>")]
+    pub exempt_from: Seq,
 }
 
 /// Message: an entry of a log, and the only copy of a message's body: an edit overwrites it, and the edit's own entry has no body. Its
@@ -144,6 +148,12 @@ pub struct ChangeStateRecord {
     /// The annotations as of `version`; `None` if they are empty, and for a hole.
     #[serde(with = "Since::<4, Option<Box<encoding::Annotations>>>")]
     pub annotations: Option<Box<Annotations>>,
+    /// The number of edits by members since cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub edits: u16,
+    /// The same for changes of extensions. It is separate, so that other members cannot use up the sender's edits.
+    #[serde(with = "Since::<5>")]
+    pub extension_changes: u16,
 }
 
 /// The mark that matches every user. Other marks are hashes of a mentioned user, role or user group.
@@ -177,6 +187,28 @@ pub struct BlockRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtensionRecord {
     pub value: String,
+    /// `None` if it was last set below cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub origin: Option<KeyOrigin>,
+}
+
+/// The last write of an extension key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyOrigin {
+    /// The change that set the value; 0 if the message was sent with it.
+    pub change: Seq,
+    pub protection: KeyProtection,
+}
+
+/// The members who may change or remove an extension key, if they have the permission `expand`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyProtection {
+    /// All.
+    Open,
+    /// Those with `modify_others`: the app has set it on a system message.
+    System,
+    /// None: the app has locked it.
+    Locked,
 }
 
 /// The body of a change of extensions: the keys that it set or removed.
@@ -236,6 +268,8 @@ impl Default for ChangeStateRecord {
             former_mentions: Vec::new(),
             removed_mentions: MentionHashes::default(),
             annotations: None,
+            edits: 0,
+            extension_changes: 0,
         }
     }
 }

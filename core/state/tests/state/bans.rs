@@ -1,9 +1,13 @@
 //! Bans, and the scans that delete the messages of banned users.
 
+mod attribution;
+mod cleanup;
+
 use std::cell::Cell;
 
 use bytes::Bytes;
 use throng_protocol::cluster::bans::BanUsers;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupRef, Seq, UserNumber};
 use throng_protocol::model::Permissions;
@@ -69,6 +73,7 @@ fn unban(number: u64, by: Option<u64>) -> Command {
         number: UserNumber(number),
         by: by.map(UserNumber),
         proposed_ms: NOW,
+        note: Note::default(),
     })
 }
 
@@ -98,7 +103,7 @@ fn listed(shard: &MapView, now_ms: u64) -> Vec<(u64, u64)> {
 
 /// The number of records in the tables of bans and their scans.
 fn stored(shard: &MapView) -> usize {
-    shard.scan(&[0xc8], &[0xd0], usize::MAX).expect("readable").len()
+    shard.scan(&[0xc8], &[0xce], usize::MAX).expect("readable").len()
 }
 
 /// The group `g` of users 1 to `members`, with the channel `hall`.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Seq, UserNumber};
-use throng_protocol::limits::{EXPANSION_INLINE_BYTES_MAX, EXPANSION_KEYS_MAX};
+use throng_protocol::limits::{EXPANSION_INLINE_BYTES_MAX, EXPANSION_KEYS_MAX, MESSAGE_CHANGES_MAX};
 use throng_protocol::model::{Change, EntryKind, FenceKind, Hole, Permissions};
 use throng_state::command::{ChangeMessage, MessageCommand};
 use throng_state::query::{self, ChangesQuery};
@@ -537,4 +537,60 @@ fn refusals_of_a_change_have_a_fixed_precedence() {
     let mut other = muted(change(ANN, 3, 99, modify("x")));
     other.claims.permissions = Permissions::NONE;
     refuse(&mut shard, &other, Code::IdempotencyConflict);
+}
+
+#[test]
+fn from_version_5_changes_evict_no_message_but_older_ones_still_count() {
+    let shard = &mut two_messages();
+    let retained_from = |shard: &mut MapView| {
+        run_sweeps(shard, NOW);
+        shown(shard)[0].seq.0
+    };
+    raise(shard, 4);
+    take(shard, retention_delivery(CHANNEL, last_entries(3), 2));
+    made(shard, &change(ANN, 3, 1, modify("counted")));
+    let old = &mut shard.clone();
+    raise(shard, 5);
+    for (shard, oldest) in [(old, 3), (&mut *shard, 1)] {
+        made(shard, &change(ANN, 4, 1, expand(&[("key", "")], &[])));
+        made(shard, &change(BOB, 5, 2, Change::Recall));
+        assert_eq!(retained_from(shard), oldest);
+    }
+    for (seq, oldest) in [(6, 2), (7, 3), (8, 4), (9, 7), (10, 8)] {
+        appends(shard, &message(ANN, seq, "later"));
+        assert_eq!(retained_from(shard), oldest, "after message {seq}");
+    }
+}
+
+#[test]
+fn a_channel_with_max_entries_bounds_the_changes_of_members_but_no_removal() {
+    let shard = &mut two_messages();
+    raise(shard, 5);
+    let set = || expand(&[("key", "value")], &[]);
+    let next = |shard: &MapView, by, what| may(Permissions::ALL, change(by, shard.index, 1, what));
+    for _ in 0..MESSAGE_CHANGES_MAX {
+        made(shard, &next(shard, BOB, set()));
+    }
+    made(&mut shard.clone(), &next(shard, BOB, set()));
+    take(shard, retention_delivery(CHANNEL, last_entries(100), 2));
+    for _ in 0..MESSAGE_CHANGES_MAX {
+        made(shard, &next(shard, ANN, modify("edit")));
+    }
+    for what in [
+        modify("edit"),
+        set(),
+        expand(&[], &["absent"]),
+        expand(&[("new", "")], &["key"]),
+    ] {
+        refuse(shard, &next(shard, ANN, what), Code::GroupLimit);
+    }
+    for (by, what) in [
+        (0, set()),
+        (0, modify("edit")),
+        (BOB, expand(&[], &["key"])),
+        (ANN, Change::Recall),
+        (BOB, Change::Delete),
+    ] {
+        made(shard, &next(shard, by, what));
+    }
 }

@@ -65,6 +65,7 @@ fn describe(event: &Event) -> String {
             channel.as_ref().map_or(group.to_string(), ToString::to_string)
         }
         EventSubject::User(number) => number.to_string(),
+        EventSubject::Suspension { user, .. } => user.to_string(),
         EventSubject::Report { message, .. } | EventSubject::Reaction { message, .. } => {
             format!("{} {}", message.channel, message.target)
         }
@@ -203,6 +204,7 @@ fn a_message_writes_one_more_record_of_at_most_64_bytes() {
             seq,
             target: seq,
         }],
+        attribution: None,
     };
     assert_eq!(
         [value, &largest.encode(ClusterVersion::V3)].map(|value| key.len() + value.len()),

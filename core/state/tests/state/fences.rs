@@ -1,6 +1,7 @@
 //! Fences on the management plane: the permissions for kicks and mutes, the ledger records that they leave,
 //! and the shards that get an outbox record.
 
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, Permissions};
@@ -196,6 +197,7 @@ fn a_name_that_does_not_match_the_user_number_is_not_a_member() {
             by: None,
             since: None,
             proposed_ms: NOW,
+            note: Note::default(),
         })
     };
     let mut shard = two_shards();
@@ -211,6 +213,7 @@ fn a_name_that_does_not_match_the_user_number_is_not_a_member() {
         until_ms: NOW,
         by: None,
         proposed_ms: NOW,
+        note: Note::default(),
     });
     refused(&mut shard, &muted, Code::NotMember);
 }

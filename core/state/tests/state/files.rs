@@ -55,7 +55,7 @@ fn with_photo() -> MapView {
     shard
 }
 
-fn queued(shard: &MapView, queue: Queue, through_ms: u64) -> Vec<u64> {
+pub fn queued(shard: &MapView, queue: Queue, through_ms: u64) -> Vec<u64> {
     let due = files::due(shard, queue, None, through_ms, 9).expect("readable");
     let mut ids: Vec<u64> = due.iter().map(|(_, file)| file.id.0).collect();
     ids.sort_unstable();

@@ -23,6 +23,7 @@ mod records;
 mod recovery;
 mod reports;
 mod specs;
+mod suspensions;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -44,6 +44,7 @@ fn a_channel_opens_with_an_empty_log() {
         oldest: Seq(1),
         expired: Seq(0),
         due: Ts(0),
+        exempt_from: Seq(0),
     };
     assert_eq!(
         shard.run(&deliver(1, info(1))),
@@ -156,6 +157,7 @@ fn a_message_is_stored_once_with_its_key_and_the_new_head() {
         oldest: Seq(1),
         expired: Seq(0),
         due: ms(NOW),
+        exempt_from: Seq(0),
     };
     assert_eq!(
         effects,

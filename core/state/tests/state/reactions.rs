@@ -17,7 +17,7 @@ use throng_state::query::{ReactorsQuery, UpdateRange};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
-use crate::changes::{change, command, modify};
+use crate::changes::{change, command, expand, modify};
 use crate::support::*;
 
 const C: ChannelNumber = ChannelNumber(1);
@@ -94,6 +94,24 @@ pub fn filled(count: u64) -> MapView {
     let mut shard = message_shard_at(2, 4);
     (1..=count).for_each(|id| appends(&mut shard, &message(1, id, "hello")));
     shard
+}
+
+#[test]
+fn the_permission_react_allows_reactions_but_no_extensions() {
+    let shard = &mut message_shard_at(1, 5);
+    appends(shard, &message(1, 1, "hello"));
+    for (permissions, expected) in [
+        (Permissions::SEND, Some(Code::Forbidden)),
+        (Permissions::REACT, None),
+        (Permissions::EXPAND, None),
+    ] {
+        let mut add = reaction(2, 1, "like", Add);
+        add.claims.permissions = permissions;
+        assert_eq!(react(shard, add).err(), expected);
+    }
+    let mut extend = change(2, 2, 1, expand(&[("key", "")], &[]));
+    extend.claims.permissions = Permissions::REACT;
+    refused(shard, &command(&extend), Code::Forbidden);
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! Reports: their records and events, the queues, and their removal with messages, channels and users.
 
+mod evidence;
+
 use throng_protocol::cluster::events::{EventFilter, EventQuery, EventStart, EventSubject, EventsReply};
-use throng_protocol::cluster::reports::{OpenReport, QueuePosition, ReportChange, ReportPage};
+use throng_protocol::cluster::reports::{OpenReport, QueuePosition, ReportChange, ReportFilter, ReportPage};
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{self, ERASED_NAME};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, Seq, ShardId, Ts, UserNumber};
@@ -14,6 +17,7 @@ use throng_state::limits::{
     CONGESTED_REPORTS_MIN, CONGESTED_REPORTS_PER_MEMBER_MAX, OPEN_REPORTS_MAX, OPEN_REPORTS_PER_MEMBER_MAX,
 };
 use throng_state::outbox::Delivery;
+use throng_state::query::ReportQuery;
 use throng_state::record::{AclEntryRecord, QueuedReportRecord};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, keys, query, recovery};
@@ -21,7 +25,7 @@ use throng_state::{Command, Reply, keys, query, recovery};
 use crate::changes::{command, modify};
 use crate::support::*;
 
-const SPAM: ReportChange = ReportChange::Add(ReportReason::Spam);
+pub const SPAM: ReportChange = ReportChange::Add(ReportReason::Spam);
 const MODERATOR: u64 = 9;
 
 /// A channel number and a seq.
@@ -35,14 +39,36 @@ fn claims(number: u64) -> GrantClaims {
     claims
 }
 
-fn change(by: u64, (channel, seq): Place, change: ReportChange) -> Command {
-    Command::Message(MessageCommand::Report(ReportCommand {
+pub fn report_command(by: u64, (channel, seq): Place, change: ReportChange) -> ReportCommand {
+    ReportCommand {
         channel: ChannelNumber(channel),
         position: at_seq(seq),
         claims: claims(by),
         proposed_ms: NOW,
         change,
-    }))
+        keeps_evidence: true,
+        note: Note::default(),
+    }
+}
+
+fn change(by: u64, place: Place, change: ReportChange) -> Command {
+    Command::Message(MessageCommand::Report(report_command(by, place, change)))
+}
+
+/// The query for the first report of a group's queue, or without `claims` of the app's.
+fn first<'a>(app: &'a AppId, claims: Option<&'a GrantClaims>) -> ReportQuery<'a> {
+    static ALL: ReportFilter = ReportFilter {
+        reasons: Vec::new(),
+        sender: None,
+        message: None,
+    };
+    ReportQuery {
+        app,
+        claims,
+        filter: &ALL,
+        after: QueuePosition::default(),
+        limit: 1,
+    }
 }
 
 #[track_caller]
@@ -108,7 +134,14 @@ fn fill_queues(shard: &mut MapView, seqs: std::ops::Range<usize>, by: u64) {
 fn pages(shard: &MapView, reader: Option<u64>, limit: usize) -> Vec<ReportPage> {
     let (claims, mut pages, mut next) = (reader.map(claims), Vec::new(), Some(QueuePosition::default()));
     while let Some(after) = next {
-        let page = query::reports(shard, &app(), claims.as_ref(), after, limit);
+        let page = query::reports(
+            shard,
+            ReportQuery {
+                after,
+                limit,
+                ..first(&app(), claims.as_ref())
+            },
+        );
         let page = page.expect("readable").expect("permitted");
         next = page.next;
         pages.push(page);
@@ -121,7 +154,7 @@ fn places(reports: &[OpenReport]) -> Vec<Place> {
     reports.iter().map(place).collect()
 }
 
-fn open(shard: &MapView) -> Vec<OpenReport> {
+pub fn open(shard: &MapView) -> Vec<OpenReport> {
     pages(shard, None, 100).remove(0).reports
 }
 
@@ -166,7 +199,7 @@ fn a_thousand_reports_of_one_message_yield_one_record_and_twenty_events() {
     assert_eq!(reports[0].reporters.len(), REPORTERS_MAX);
     assert_eq!(reports[0].sender, Some((user(1), UserNumber(1))));
     let other = AppId::new("ap").expect("valid");
-    let foreign = query::reports(&shard, &other, None, QueuePosition::default(), 1);
+    let foreign = query::reports(&shard, first(&other, None));
     assert_eq!(foreign.expect("readable"), Ok(ReportPage::default()));
 }
 
@@ -175,7 +208,7 @@ fn only_a_moderator_lists_and_closes_reports_and_a_later_report_opens_a_new_one(
     let mut shard = filled();
     report(&mut shard, 2, (1, 1));
     report(&mut shard, 2, (1, 2));
-    let listed = query::reports(&shard, &app(), Some(&claims(2)), QueuePosition::default(), 1);
+    let listed = query::reports(&shard, first(&app(), Some(&claims(2))));
     assert!(is_refused(
         &listed.expect("readable").expect_err("refused"),
         Code::Forbidden
@@ -194,13 +227,7 @@ fn only_a_moderator_lists_and_closes_reports_and_a_later_report_opens_a_new_one(
     // A demotion takes effect although the edge still has the old grant.
     take(&mut shard, fence(5, MODERATOR, FenceKind::Rights));
     unchanged(&mut shard, &close, &Reply::GrantStale);
-    let listed = query::reports(
-        &shard,
-        &app(),
-        Some(&claims(MODERATOR)),
-        QueuePosition::default(),
-        1,
-    );
+    let listed = query::reports(&shard, first(&app(), Some(&claims(MODERATOR))));
     assert_eq!(listed.expect("readable"), Err(Reply::GrantStale));
 }
 
@@ -210,7 +237,7 @@ fn only_the_app_lists_the_reports_of_a_direct_chat() {
     let list = |number| {
         let mut by = claims(number);
         by.group = cluster::direct_group([UserNumber(2), UserNumber(MODERATOR)]);
-        query::reports(&shard, &app(), Some(&by), QueuePosition::default(), 1).expect("readable")
+        query::reports(&shard, first(&app(), Some(&by))).expect("readable")
     };
     assert!(is_refused(
         &list(MODERATOR).expect_err("refused"),
@@ -300,7 +327,7 @@ fn a_congested_queue_admits_only_a_few_reports_per_member() {
 }
 
 #[test]
-fn a_report_is_removed_with_its_message_but_survives_an_edit() {
+fn at_version_4_a_report_is_removed_with_its_message_but_survives_an_edit() {
     let mut shard = filled();
     for place in [(1, 1), (1, 2), (1, 3), (2, 1), (2, 2), (2, 3)] {
         report(&mut shard, 2, place);

@@ -267,6 +267,7 @@ fn the_side_records_of_a_message_are_removed_with_it_in_bounded_steps() {
         for key in 20..EXPANSION_KEYS_MAX {
             let record = ExtensionRecord {
                 value: "v".to_owned(),
+                origin: None,
             };
             let key = keys::extension(C, Seq(id), &format!("k{key}"));
             overwrite(&mut shard, key, &record);

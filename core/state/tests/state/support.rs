@@ -4,6 +4,7 @@ mod messages;
 mod shards;
 
 use bytes::Bytes;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{ChannelPrefsChange, DisplayInfoUpdate, GroupLimits};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
@@ -219,6 +220,7 @@ pub fn kick_since(name: &str, number: u64, by: Option<u64>, since: Option<u64>) 
         by: by.map(UserNumber),
         since,
         proposed_ms: NOW,
+        note: Note::default(),
     })
 }
 
@@ -232,6 +234,7 @@ pub fn mute(name: &str, number: u64, until_ms: u64, by: Option<u64>) -> Command 
         until_ms,
         by: by.map(UserNumber),
         proposed_ms: NOW,
+        note: Note::default(),
     })
 }
 
@@ -514,6 +517,7 @@ pub fn remove(numbers: &[u64], joined_after_ms: Option<u64>) -> Command {
         members: named(numbers),
         joined_after_ms,
         proposed_ms: NOW,
+        note: Note::default(),
     }))
 }
 
@@ -574,6 +578,7 @@ pub fn ledger(number: u64, fenced: u64, kicked: u64) -> LedgerRecord {
         kicked,
         muted: 0,
         muted_until: 0,
+        muted_by: None,
     }
 }
 
@@ -662,4 +667,12 @@ pub fn erasure(task: Task, numbers: &[u64], messages: bool) -> Step {
 /// [`erasure`] of one user whose messages stay.
 pub fn erase(task: Task, number: u64) -> Command {
     Command::Erase(erasure(task, &[number], false))
+}
+
+/// The note of an employee's sanction.
+pub fn note() -> Note {
+    Note {
+        staff: "eve@example.com".to_owned(),
+        reason: "repeated insults".to_owned(),
+    }
 }

@@ -6,11 +6,10 @@ use std::process::{self, Stdio};
 
 use bytes::Bytes;
 use throng_protocol::cluster::inbox::JournalPosition;
-use throng_protocol::cluster::reports::ReportChange;
 use throng_protocol::cluster::{AppChange, AppSettingsUpdate, ChannelPrefsChange, ErasurePhase};
 use throng_protocol::ids::{ChannelNumber, ShardId, UserNumber};
 use throng_protocol::model::{
-    AccessChange, InboxState, Permissions, Quote, ReactionAction, ReportReason, StoredOptions, StoredQuote,
+    AccessChange, InboxState, Permissions, Quote, ReactionAction, StoredOptions, StoredQuote,
 };
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::placement::{META_SHARD, Plane};
@@ -29,7 +28,7 @@ use throng_state::{Reply, query};
 use crate::support::*;
 use crate::{
     apps, bans, capped, changes, devices, direct, events, files, hidden, inbox, moderation,
-    notification_settings, profiles, push_state, rate_limits, reactions, threads,
+    notification_settings, profiles, push_state, rate_limits, reactions, reports, suspensions, threads,
 };
 
 /// The users, with numbers that no record contains by chance.
@@ -77,12 +76,13 @@ impl Cluster {
         cluster.populate_messages();
         cluster.populate_annotations();
         cluster.populate_sessions();
+        cluster.populate_suspensions();
         let mut ban = bans::terms(&[BANNED], Some(ANN));
         (ban.until_ms, ban.delete_messages_s) = (NOW + 60_000, 60);
         cluster.manage(bans::ban_at(NOW, ban));
         cluster.deliver();
         // Leaves records in an outbox.
-        cluster.manage(mute("g", BOB, NOW + 60_000, None));
+        cluster.manage(mute("g", BOB, NOW + 60_000, Some(ANN)));
         cluster
     }
 
@@ -196,13 +196,10 @@ impl Cluster {
             claims: claims(),
             ..threads::pin(ANN, 2, true)
         }));
-        let change = ReportChange::Add(ReportReason::Spam);
+        let report = reports::report_command(ANN, (channel.0, 2), reports::SPAM);
         let report = ReportCommand {
-            channel,
-            position: at_seq(2),
             claims: claims(),
-            proposed_ms: NOW,
-            change,
+            ..report
         };
         self.send(MessageCommand::Report(report));
         reactions::publish(self.shard(MESSAGE), NOW + 60_000);
@@ -217,6 +214,13 @@ impl Cluster {
         self.deliver();
         self.send(MessageCommand::Append(self.message(9, 8)));
         self.run(MESSAGE, erase(Task::Scrub, 9));
+    }
+
+    fn populate_suspensions(&mut self) {
+        self.run(META_SHARD, suspensions::suspend(BANNED, NOW + 60_000, 60, NOW));
+        let (announcement, cleanup) = suspensions::follow_ups(self.shard(META_SHARD)).remove(0);
+        self.manage(announcement);
+        self.run_all(MESSAGE, [cleanup.expect("a cleanup"), suspensions::scan_step()]);
     }
 
     fn populate_sessions(&mut self) {

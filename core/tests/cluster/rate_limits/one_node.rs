@@ -201,6 +201,7 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
             number: town.eve.number,
             until_ms,
             by: None,
+            note: Default::default(),
         }
         .for_group(&app(), &group(town.name))
     };

@@ -164,6 +164,8 @@ impl<'a> Town<'a> {
             first_attempt_ms: now_ms(),
             target,
             change: change.into(),
+            note: Default::default(),
+            lock: None,
         })
         .to(self.hall.shard)
     }

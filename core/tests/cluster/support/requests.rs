@@ -96,6 +96,7 @@ pub fn kick(name: &str, number: UserNumber, by: Option<UserNumber>) -> Request {
         number,
         by,
         since: None,
+        note: Default::default(),
     }
     .for_group(&app(), &group("town"))
 }
@@ -107,6 +108,7 @@ pub fn mute(name: &str, number: UserNumber, until_ms: u64, by: Option<UserNumber
         number,
         until_ms,
         by,
+        note: Default::default(),
     }
     .for_group(&app(), &group("town"))
 }

@@ -133,6 +133,9 @@ pub(crate) enum Notification {
 pub(crate) enum Revocation {
     Erased,
     SignedOut,
+    Suspended {
+        until_ms: u64,
+    },
     /// The token is still valid, but a shard recovery may have lost the user's number.
     Unregistered,
 }
@@ -142,17 +145,22 @@ impl Revocation {
     pub fn code(self) -> Code {
         match self {
             Self::Erased | Self::SignedOut => Code::TokenInvalid,
+            Self::Suspended { .. } => Code::Suspended,
             Self::Unregistered => Code::Unavailable,
         }
     }
 
     /// The error message for the client.
-    pub fn text(self) -> &'static str {
-        match self {
+    pub fn text(self) -> String {
+        let text = match self {
             Self::Erased => "the user was erased",
             Self::SignedOut => "the user was signed out after the token was issued; sign in again",
+            Self::Suspended { until_ms } => {
+                return throng_protocol::cluster::suspensions::refusal_text(until_ms);
+            }
             Self::Unregistered => "the user directory was recovered; reconnect",
-        }
+        };
+        text.to_owned()
     }
 }
 

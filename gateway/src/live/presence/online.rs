@@ -215,10 +215,10 @@ impl ShardPresence {
             .for_each(|watch| watch.request_refetch(Cause::Resync));
     }
 
-    /// Closes the sessions of erased users.
-    pub fn end_sessions(&self, erased: &[UserNumber]) {
-        for member in self.members_of(erased) {
-            member.watch.revoke(Revocation::Erased);
+    /// Closes the sessions of some users.
+    pub fn end_sessions(&self, users: &[UserNumber], revocation: Revocation) {
+        for member in self.members_of(users) {
+            member.watch.revoke(revocation);
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use throng_protocol::cluster::reactions::{ReactionState, ReactionsReply};
+use throng_protocol::cluster::suspensions::{SuspensionChanges, SuspensionReply, SuspensionRequest};
 use throng_protocol::cluster::{
     AppKey, AppendChange, AppsReply, AppsRequest, ChannelInfo, ChannelLocation, ChannelRead, ChannelRequest,
     ChannelUnread, DeliverySettings, ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant,
@@ -34,7 +35,10 @@ fn needs_management(request: &Request) -> bool {
 
 impl State {
     pub(super) fn answer(&self, request: Request) -> ReplyResult {
-        let any = matches!(request, Request::Meta(MetaRequest::Map) | Request::Erasure(_));
+        let any = matches!(
+            request,
+            Request::Meta(MetaRequest::Map) | Request::Erasure(_) | Request::Suspensions(_)
+        );
         if self.no_leader.load(Ordering::SeqCst) && !any {
             return Err(Refusal::NotLeader { leader: None });
         }
@@ -63,6 +67,7 @@ impl State {
                 Err(refusal_of(Code::Unavailable))
             }
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
+            Request::Suspensions(request) => self.of_suspensions(&request),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Node(NodeRequest::GrantLifetime) => Ok(Reply::GrantLifetime {
                 seconds: self.grant_lifetime_s.load(Ordering::SeqCst),
@@ -89,6 +94,18 @@ impl State {
             | Request::Reports(_)
             | Request::Events(_) => Ok(Reply::Done),
         }
+    }
+
+    fn of_suspensions(&self, request: &SuspensionRequest) -> ReplyResult {
+        let SuspensionRequest::Changes { after } = request else {
+            return Err(refusal_of(Code::Forbidden));
+        };
+        let log = self.suspensions.lock();
+        let mut later = log.iter().filter(|(position, ..)| position > after);
+        // One change per page, so that the edge has to paginate.
+        let changes = Vec::from_iter(later.next().copied());
+        let has_more = later.next().is_some();
+        Ok(SuspensionReply::Changes(SuspensionChanges { changes, has_more }).into())
     }
 
     fn of_meta(&self, request: MetaRequest) -> ReplyResult {
@@ -189,6 +206,7 @@ impl State {
                 number,
                 until_ms,
                 by,
+                ..
             } => self.kick_or_mute(&user, number, by, FenceKind::Mute, until_ms),
             _ => Ok(Reply::Done),
         }
@@ -538,6 +556,8 @@ fn reader(request: &ChannelRequest) -> Option<&Grant> {
         ChannelRequest::Page { grant, .. }
         | ChannelRequest::Expansion { grant, .. }
         | ChannelRequest::Messages { grant, .. } => grant.as_ref(),
-        ChannelRequest::Stretch { .. } | ChannelRequest::PageBeforePublications { .. } => None,
+        ChannelRequest::Stretch { .. }
+        | ChannelRequest::PageBeforePublications { .. }
+        | ChannelRequest::SkipRemoved { .. } => None,
     }
 }

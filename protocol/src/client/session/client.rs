@@ -446,7 +446,8 @@ impl ClientMachine {
     }
 
     fn handle_error(&mut self, now_ms: u64, error: message::Error) {
-        if error.request == 0 {
+        // A core node may refuse a suspended user's request before the edge ends the session. That message must stay in the outbox.
+        if error.request == 0 || error.known_code() == Some(Code::Suspended) {
             return self.handle_connection_error(error);
         }
         if error.class == Class::Redirect && self.phase == Phase::Open {
@@ -478,7 +479,7 @@ impl ClientMachine {
         let opening = !matches!(self.phase, Phase::Open | Phase::Draining { .. });
         let is_fatal = error.known_code().is_none_or(Code::closes);
         // After a sign-out, an edge accepts the old token again before it closes the session: reconnecting would never end.
-        let is_revoked = error.known_code() == Some(Code::TokenInvalid);
+        let is_revoked = matches!(error.known_code(), Some(Code::TokenInvalid | Code::Suspended));
         if is_revoked || opening && error.class == Class::Fatal {
             self.request_disconnect(DisconnectReason::Refused(error));
         } else if opening || is_fatal {

@@ -65,7 +65,8 @@ impl Timeline {
         self.skip_run(false, epoch, last, anchor, head);
     }
 
-    /// Like [`Self::skip_publications`]. If the page `has_skipped_replies` too, the range stays a gap for views that show replies.
+    /// Like [`Self::skip_publications`], for any run without a message to show. If the page `has_skipped_replies` too, the range stays a
+    /// gap for views that show replies.
     #[doc(hidden)]
     pub fn skip_run(
         &mut self,

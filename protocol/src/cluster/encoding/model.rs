@@ -78,6 +78,14 @@ pub struct GroupLimits {
 }
 
 #[derive(Serialize, Deserialize)]
+#[serde(remote = "model::ReportedVersion")]
+pub struct ReportedVersion {
+    reported_ms: u64,
+    body: Bytes,
+    truncated: bool,
+}
+
+#[derive(Serialize, Deserialize)]
 #[serde(remote = "model::Retention")]
 pub struct Retention {
     max_age_ms: Option<u64>,
@@ -284,6 +292,7 @@ shape_of! {
     EntryKind => model::EntryKind;
     Hole => model::Hole;
     ReportReason => model::ReportReason;
+    ReportedVersion => model::ReportedVersion;
     Permissions => model::Permissions;
     GroupLimits => model::GroupLimits;
     Retention => model::Retention;

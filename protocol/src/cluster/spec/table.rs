@@ -17,13 +17,15 @@ use crate::cluster::push::{PushRequest, RecipientsRequest};
 use crate::cluster::reactions::{ReactionOperation, ReactionsRequest};
 use crate::cluster::receipts::{Purpose, ReceiptsRequest};
 use crate::cluster::recovery::RecoveryRequest;
-use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
+use crate::cluster::reports::{ReportChange, ReportFilter, ReportQueue, ReportsRequest};
 use crate::cluster::search::SearchRequest;
+use crate::cluster::suspensions::SuspensionRequest;
 use crate::cluster::threads::{ThreadOperation, ThreadsRequest};
 use crate::cluster::{
-    AppsRequest, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
-    FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest, NodesRequest,
-    NotifyRequest, ProfileRequest, Request, Requester, RuleChange, ShardRequest, UpgradeRequest, UserRequest,
+    AppendChange, AppsRequest, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest,
+    ErasureRequest, FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest,
+    NodesRequest, NotifyRequest, ProfileRequest, Request, Requester, RuleChange, ShardRequest,
+    UpgradeRequest, UserRequest,
 };
 use crate::model::ClusterVersion;
 use crate::model::ids::{AppId, GroupId};
@@ -34,6 +36,11 @@ const META: Route<'_> = Route::Shard(META_SHARD);
 
 #[doc(hidden)]
 impl Feature {
+    pub const ATTRIBUTION: Self = Self::new(
+        ClusterVersion::attributes_sanctions,
+        "`staff`, `reason` and `locked` need",
+    )
+    .on_entry();
     pub const BANS: Self = Self::new(ClusterVersion::stores_bans, "bans need");
     pub const BLOCKS: Self = Self::new(
         ClusterVersion::enforces_blocks_everywhere,
@@ -47,7 +54,17 @@ impl Feature {
     );
     pub const DELIVERY: Self = Self::new(ClusterVersion::stores_delivery_policies, "delivery policies need");
     pub const EVENTS: Self = Self::new(ClusterVersion::records_events, "events need").on_entry();
+    pub const EVIDENCE: Self = Self::new(
+        ClusterVersion::keeps_report_evidence,
+        "the evidence and filters of reports need",
+    )
+    .on_entry();
     pub const IMPORT: Self = Self::new(ClusterVersion::imports_history, "history import needs").on_entry();
+    pub const KEY_LOCKS: Self = Self::new(
+        ClusterVersion::protects_extensions,
+        "locks of extension keys need",
+    )
+    .on_entry();
     pub const LIST_INTERVALS: Self = Self::new(
         ClusterVersion::stores_list_intervals,
         "list update intervals need",
@@ -70,10 +87,16 @@ impl Feature {
     pub const PUSH: Self = Self::new(ClusterVersion::supports_push, "push needs");
     pub const RATE_LIMITS: Self =
         Self::new(ClusterVersion::stores_rate_limits, "rate limits need").on_entry();
+    pub const REACT: Self = Self::new(
+        ClusterVersion::protects_extensions,
+        "the permission `react` needs",
+    )
+    .on_entry();
     pub const REACTIONS: Self = Self::new(ClusterVersion::stores_annotations, "reactions need");
     pub const RECEIPTS: Self = Self::new(ClusterVersion::shares_receipts, "read receipts need");
     pub const REPORTS: Self = Self::new(ClusterVersion::stores_reports, "reports need");
     pub const SEARCH: Self = Self::new(ClusterVersion::supports_search, "search needs");
+    pub const SUSPENSIONS: Self = Self::new(ClusterVersion::suspends_users, "suspensions need").on_entry();
     pub const THREADS: Self = Self::new(ClusterVersion::indexes_threads, "threads and pins need");
 }
 
@@ -107,6 +130,7 @@ impl Request {
             Self::Receipts(request) => request.spec(),
             Self::Files(request) => request.spec(),
             Self::Search(request) => request.spec(),
+            Self::Suspensions(request) => request.spec(),
             Self::Import(request) => Spec::new(12, NOT_EDGE)
                 .requires(Feature::IMPORT)
                 .routed(Route::Shard(request.shard))
@@ -171,7 +195,8 @@ impl GroupRequest {
                 BanRequest::List { by: requester, .. } => read(12, edge_if(requester.is_some())),
             }
             .with_user(request.requester())
-            .requires(Feature::BANS),
+            .requires(Feature::BANS)
+            .wire_13_if(request.needs_attribution(), Feature::ATTRIBUTION),
         }
     }
 }
@@ -181,14 +206,26 @@ impl FenceRequest {
     pub fn spec<'a>(&self, app: &'a AppId, group: &'a GroupId) -> Spec<'a> {
         let row = |since, peers| Spec::new(since, peers).by_key(Group(app, group));
         match self {
-            Self::Kick { by: requester, .. } | Self::Mute { by: requester, .. } => {
-                row(1, edge_if(requester.is_some())).moderation()
+            // A member's sanction matters more than its reason, which an older cluster drops.
+            Self::Kick {
+                by: requester, note, ..
             }
+            | Self::Mute {
+                by: requester, note, ..
+            } => row(1, edge_if(requester.is_some()))
+                .moderation()
+                .wire_13_if(requester.is_none() && !note.is_empty(), Feature::ATTRIBUTION),
             Self::ArchiveChannel { .. } | Self::SetRetention { .. } => row(1, NOT_EDGE),
-            Self::PutRole { .. } | Self::RemoveRole { .. } | Self::AssignRoles { .. } => row(1, NOT_EDGE),
+            Self::PutRole { permissions, .. } => {
+                let lists_react = permissions.names().any(|name| name == "react");
+                row(1, NOT_EDGE).wire_13_if(lists_react, Feature::REACT)
+            }
+            Self::RemoveRole { .. } | Self::AssignRoles { .. } => row(1, NOT_EDGE),
             Self::ChangeAccess { .. } | Self::SetLimits { .. } => row(1, NOT_EDGE),
             Self::SetListInterval { .. } => row(11, NOT_EDGE).requires(Feature::LIST_INTERVALS),
-            Self::Remove { .. } => row(11, NOT_EDGE).requires(Feature::BULK_REMOVAL),
+            Self::Remove { note, .. } => row(11, NOT_EDGE)
+                .requires(Feature::BULK_REMOVAL)
+                .wire_13_if(!note.is_empty(), Feature::ATTRIBUTION),
             Self::SetReactions { .. } => row(12, NOT_EDGE).requires(Feature::REACTIONS),
         }
     }
@@ -213,6 +250,18 @@ impl ChannelRequest {
             }
             Self::Stretch { .. } => read(10, ALL, None).bytes(PAGE_BYTES_TARGET),
             Self::PageBeforePublications { .. } => read(12, ALL, None).bytes(PAGE_BYTES_TARGET),
+            Self::SkipRemoved { .. } => read(13, ALL, None),
+        }
+    }
+}
+
+impl AppendChange {
+    /// Adds the properties that depend on the kind of change.
+    fn spec<'a>(&self, spec: Spec<'a>) -> Spec<'a> {
+        match &self.change.said {
+            Change::Modify { body, .. } => spec.bytes(body.len()),
+            Change::Recall | Change::Delete => spec.wire_13_if(!self.note.is_empty(), Feature::ATTRIBUTION),
+            Change::Expand { .. } => spec.wire_13_if(self.lock.is_some(), Feature::KEY_LOCKS),
         }
     }
 }
@@ -242,10 +291,7 @@ impl ShardRequest {
                 };
                 spec.bytes(bytes).low_if(is_low)
             }
-            Self::Change(change) => match &change.change.said {
-                Change::Modify { body, .. } => send(1, &change.by).bytes(body.len()),
-                Change::Recall | Change::Delete | Change::Expand { .. } => send(1, &change.by),
-            },
+            Self::Change(change) => change.spec(send(1, &change.by)),
             Self::Signal(signal) => send(1, &signal.by).low_if(signal.content.low),
             // A repeated report changes nothing, and its verdicts are in the reply.
             Self::Typing(report) => {
@@ -392,6 +438,9 @@ impl ProfileRequest {
                 .with_user(*requester),
             Self::Changes { shard, .. } => read(11, ALL).routed(Route::Shard(*shard)),
             Self::Settings { .. } => read(11, NOT_EDGE).routed(META).leaf(),
+            Self::SetSettings { update, .. } if update.report_evidence_s.flatten().is_some() => {
+                row(13, NOT_EDGE).requires(Feature::EVIDENCE).routed(META)
+            }
             Self::SetSettings { update, .. } if update.read_receipts == Some(true) => {
                 row(12, NOT_EDGE).requires(Feature::RECEIPTS).routed(META)
             }
@@ -529,20 +578,38 @@ impl ReportsRequest {
                 shard,
                 by: requester,
                 change,
+                note,
                 ..
             } => {
                 let spec = row(peers(requester), *shard).charged_to(QueueOwner::for_sender(requester));
                 match change {
                     ReportChange::Add(_) => spec,
-                    ReportChange::Close => spec.moderation(),
+                    ReportChange::Close => spec
+                        .moderation()
+                        .wire_13_if(!note.is_empty(), Feature::ATTRIBUTION),
                 }
             }
-            Self::Read { shard, queue, .. } => match queue {
+            Self::Read {
+                shard, queue, filter, ..
+            } => match queue {
                 ReportQueue::Group(requester) => row(peers(requester), *shard)
                     .read_only()
                     .charged_to(QueueOwner::for_sender(requester)),
                 ReportQueue::App(app) => row(NOT_EDGE, *shard).read_only().charged_to(QueueOwner::App(app)),
-            },
+            }
+            .wire_13_if(*filter != ReportFilter::default(), Feature::EVIDENCE),
+        }
+    }
+}
+
+impl SuspensionRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers| Spec::control(13, peers).requires(Feature::SUSPENSIONS);
+        match self {
+            Self::Set(_) | Self::List { .. } => row(NOT_EDGE).routed(META),
+            Self::Changes { .. } => row(ALL),
+            Self::Await { .. } => row(CORE).leaf(),
+            Self::IsDeleting { shard, .. } => row(NOT_EDGE).routed(Route::Shard(*shard)),
         }
     }
 }
@@ -577,8 +644,13 @@ impl FilesRequest {
                 shard, by: requester, ..
             } => user_spec(*shard, requester),
             Self::Urls {
-                shard, by: requester, ..
-            } => user_spec(*shard, requester).read_only(),
+                shard,
+                by: requester,
+                reported,
+                ..
+            } => user_spec(*shard, requester)
+                .read_only()
+                .wire_13_if(*reported, Feature::EVIDENCE),
             Self::Verify { shard, .. } => row(NOT_EDGE).routed(Route::Shard(*shard)),
             Self::Erasing { shard, .. } => Spec::new(12, CORE).routed(Route::Shard(*shard)),
             Self::Probe { .. } => row(ADMIN),

@@ -32,11 +32,12 @@ use crate::cluster::receipts::{self, ReceiptsReply, ReceiptsRequest};
 use crate::cluster::recovery::{RecoveryReply, RecoveryRequest, ShardRecovery};
 use crate::cluster::reports::{ReportPage, ReportsRequest};
 use crate::cluster::search::{HitPage, SearchReply, SearchRequest};
+use crate::cluster::suspensions::{SuspensionChanges, SuspensionPage, SuspensionReply, SuspensionRequest};
 use crate::cluster::threads::{IndexedPage, ThreadOperation};
 use crate::cluster::*;
 use crate::model::block::BlockVersions;
 use crate::model::device::ListedDevice;
-use crate::model::ids::GroupId;
+use crate::model::ids::{GroupId, Position};
 use crate::model::notify::{LocalTime, NotifyLevel};
 use crate::model::push::{AppPush, DailyUsage, PollCursor, PushPolicy, RoundKey, Rounds};
 
@@ -161,6 +162,7 @@ signatures! {
         reply!(Reply::Changed { epoch, seq, ts, repeat, before } => response::Changed { epoch, seq, ts, repeat, before });
     Versions -> BlockVersions = reply!(Reply::Versions(versions) => versions);
     Stretch -> Stretch = reply!(Reply::Stretch(stretch) => stretch);
+    SkipRemoved -> Position = reply!(Reply::Anchor(anchor) => anchor);
 }
 
 signatures! {
@@ -344,6 +346,14 @@ signatures! {
     ReportsRequest => Request = Request::from;
     Change -> () = reply!(Reply::Done => ());
     Read -> ReportPage = reply!(Reply::Reports(page) => page);
+}
+
+signatures! {
+    SuspensionRequest => Request = Request::from;
+    Set -> bool = boxed!(Suspensions, SuspensionReply::Set(existed) => existed);
+    List -> SuspensionPage = boxed!(Suspensions, SuspensionReply::Page(page) => page);
+    Changes -> SuspensionChanges = boxed!(Suspensions, SuspensionReply::Changes(changes) => changes);
+    IsDeleting -> bool = boxed!(Suspensions, SuspensionReply::IsDeleting(is_deleting) => is_deleting);
 }
 
 signatures! {

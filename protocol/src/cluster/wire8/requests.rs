@@ -46,6 +46,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Files(_)
         | Request::Search(_)
         | Request::Import(_)
+        | Request::Suspensions(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

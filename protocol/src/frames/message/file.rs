@@ -92,6 +92,8 @@ tables! {
         pub channel: ChannelId,
         /// The message.
         pub position: Position as (epoch, seq),
+        /// Reads the files of the message's open report, for a moderator, even if the message is gone.
+        pub reported: bool,
     }
 
     /// Where to `GET` a file.

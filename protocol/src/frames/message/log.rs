@@ -228,8 +228,10 @@ pub struct History {
     pub ts: Ts,
     /// With `Before` and an `anchor`: the page ends before the publications that directly precede the anchor. An older edge ignores it.
     pub skip_publications: bool,
-    /// With `skip_publications`: also skips the uncounted replies in threads among them.
+    /// With `skip_publications` or `skip_removed`: also skips the uncounted replies in threads among them.
     pub skip_replies: bool,
+    /// With an `anchor`: if the page would have no message with content, it starts beyond that run of changes and removed messages.
+    pub skip_removed: bool,
 }
 
 impl History {
@@ -257,6 +259,7 @@ impl History {
             ts,
             skip_publications: false,
             skip_replies: false,
+            skip_removed: false,
         }
     }
 }
@@ -421,6 +424,7 @@ impl Table for History {
             ts: fields.ts_without_position(t.anchor() != 0, t.ts())?,
             skip_publications: t.skip_publications(),
             skip_replies: t.skip_replies(),
+            skip_removed: t.skip_removed(),
         })
     }
 
@@ -438,6 +442,7 @@ impl Table for History {
             ts: self.ts.0,
             skip_publications: self.skip_publications,
             skip_replies: self.skip_replies,
+            skip_removed: self.skip_removed,
         };
         let table = v1::History::create(b, &args);
         b.finish_minimal(table);

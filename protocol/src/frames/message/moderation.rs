@@ -3,15 +3,17 @@
 use flatbuffers::Vector;
 
 use super::RequestId;
-use super::codec::{Codec, Decoded, FieldOffset, OptionalText, optional_list};
+use super::codec::{Body, Codec, Decoded, FieldOffset, OptionalText, optional_list};
 use super::fields::Fields;
 use super::table::Builder;
 use crate::frames::wire::v1;
-use crate::model::ReportReason;
 use crate::model::ids::{ChannelId, GroupId, Position, UserId};
 use crate::model::limits::{
-    BANS_LISTED_MAX, DELETE_MESSAGES_S_MAX, REPORTERS_MAX, REPORTS_CURSOR_BYTES_MAX, REPORTS_LISTED_MAX,
+    ATTACHMENTS_MAX, BANS_LISTED_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX,
+    REPORTED_VERSIONS_MAX, REPORTERS_MAX, REPORTS_CURSOR_BYTES_MAX, REPORTS_LISTED_MAX,
+    SANCTION_REASON_BYTES_MAX,
 };
+use crate::model::{Attachment, ReportReason, ReportedVersion};
 
 macro_rules! moderation {
     ($($listed:tt)*) => {
@@ -36,6 +38,14 @@ macro_rules! moderation {
     };
 }
 
+table! {
+    ReportedVersion: Element<ReportedVersionArgs> {
+        reported_ms,
+        body = Body(BODY_BYTES_MAX),
+        truncated,
+    }
+}
+
 tables! {
     /// See [`Message::Ban`](super::Message::Ban).
     #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +60,8 @@ tables! {
         pub until_ms: u64,
         /// Deletes the user's messages of this many past seconds in the group; at most `DELETE_MESSAGES_S_MAX`.
         pub delete_messages_s: u32 where check_deletion,
+        /// The reason, for the app and the group's moderators; empty for none.
+        pub reason: String = OptionalText(SANCTION_REASON_BYTES_MAX),
     }
 
     /// See [`Message::Unban`](super::Message::Unban).
@@ -81,6 +93,12 @@ tables! {
         pub user: UserId,
         /// The end of the ban, in Unix milliseconds on the server's clock; 0 for a permanent ban.
         pub until_ms: u64,
+        /// The member who imposed the ban; `None` for the app, and for a ban from before cluster version 5.
+        pub by: Option<UserId>,
+        /// The reason; empty for none.
+        pub reason: String = OptionalText(SANCTION_REASON_BYTES_MAX),
+        /// Whether only the app can lift or replace the ban.
+        pub locked: bool,
     }
 
     /// See [`Message::Bans`](super::Message::Bans).
@@ -118,6 +136,10 @@ tables! {
         pub group: GroupId,
         /// The `next` of the previous page; empty for the first.
         pub cursor: String = OptionalText(REPORTS_CURSOR_BYTES_MAX),
+        /// Only reports with one of these reasons; empty for all.
+        pub reasons: Vec<ReportReason> = Reasons,
+        /// Only reports of this user's messages.
+        pub sender: Option<UserId>,
     }
 
     /// The open report of one message.
@@ -131,6 +153,14 @@ tables! {
         pub reported_ms: u64,
         /// The reason of each recorded reporter; at most `REPORTERS_MAX`.
         pub reasons: Vec<ReportReason> = Reasons,
+        /// The message's sender; `None` for the app.
+        pub sender: Option<UserId>,
+        /// The evidence, oldest first. Without any, the next two fields are empty too.
+        pub versions: Vec<ReportedVersion> = optional_list(REPORTED_VERSIONS_MAX),
+        /// The message's content type.
+        pub content_type: String = OptionalText(CONTENT_TYPE_BYTES_MAX),
+        /// The message's files.
+        pub attachments: Vec<Attachment> = optional_list(ATTACHMENTS_MAX),
     }
 
     /// See [`Message::Reports`](super::Message::Reports).
@@ -183,6 +213,6 @@ impl Codec<Vec<ReportReason>> for Reasons {
 
     fn write<'b>(self, b: &mut Builder<'b>, reasons: &Vec<ReportReason>) -> Self::Output<'b> {
         let numbers: Vec<u8> = reasons.iter().map(|reason| reason.number()).collect();
-        Some(b.create_vector(&numbers))
+        (!numbers.is_empty()).then(|| b.create_vector(&numbers))
     }
 }

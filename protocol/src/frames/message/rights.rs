@@ -1,11 +1,13 @@
 //! Frames for permissions: kick and mute, the end of a subscription, and the user's current rights.
 
+use super::codec::OptionalText;
 use super::codec::{Bounded, Codec, Text, list, names, optional_vector};
 use super::table::{Builder, Payload, Table, strings};
 use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
 use crate::model::code::Code;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, Position, RoleId, UserId};
+use crate::model::limits::SANCTION_REASON_BYTES_MAX;
 use crate::model::limits::{NAME_BYTES_MAX, REACTIONS_MAX, TEXT_BYTES_MAX};
 use crate::model::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX, ReactionName};
 
@@ -43,6 +45,8 @@ tables! {
         pub group: GroupId,
         /// The member to remove.
         pub user: UserId,
+        /// The reason, for the app and the group's moderators; empty for none.
+        pub reason: String = OptionalText(SANCTION_REASON_BYTES_MAX),
     }
 
     /// See [`Message::Mute`](super::Message::Mute).
@@ -56,6 +60,8 @@ tables! {
         pub user: UserId,
         /// The end of the mute, in Unix milliseconds on the server's clock; 0 unmutes.
         pub until_ms: u64,
+        /// The reason, for the app and the group's moderators; empty for none.
+        pub reason: String = OptionalText(SANCTION_REASON_BYTES_MAX),
     }
 
     /// See [`Message::Fenced`](super::Message::Fenced).

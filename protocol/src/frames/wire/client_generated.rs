@@ -4108,6 +4108,7 @@ impl<'a> History<'a> {
   pub const VT_TS: ::flatbuffers::VOffsetT = 16;
   pub const VT_SKIP_PUBLICATIONS: ::flatbuffers::VOffsetT = 18;
   pub const VT_SKIP_REPLIES: ::flatbuffers::VOffsetT = 20;
+  pub const VT_SKIP_REMOVED: ::flatbuffers::VOffsetT = 22;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -4125,6 +4126,7 @@ impl<'a> History<'a> {
     builder.add_limit(args.limit);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_skip_removed(args.skip_removed);
     builder.add_skip_replies(args.skip_replies);
     builder.add_skip_publications(args.skip_publications);
     builder.add_direction(args.direction);
@@ -4195,6 +4197,13 @@ impl<'a> History<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(History::VT_SKIP_REPLIES, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn skip_removed(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(History::VT_SKIP_REMOVED, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for History<'_> {
@@ -4212,6 +4221,7 @@ impl ::flatbuffers::Verifiable for History<'_> {
      .visit_field::<u64>("ts", Self::VT_TS, false)?
      .visit_field::<bool>("skip_publications", Self::VT_SKIP_PUBLICATIONS, false)?
      .visit_field::<bool>("skip_replies", Self::VT_SKIP_REPLIES, false)?
+     .visit_field::<bool>("skip_removed", Self::VT_SKIP_REMOVED, false)?
      .finish();
     Ok(())
   }
@@ -4226,6 +4236,7 @@ pub struct HistoryArgs<'a> {
     pub ts: u64,
     pub skip_publications: bool,
     pub skip_replies: bool,
+    pub skip_removed: bool,
 }
 impl<'a> Default for HistoryArgs<'a> {
   #[inline]
@@ -4240,6 +4251,7 @@ impl<'a> Default for HistoryArgs<'a> {
       ts: 0,
       skip_publications: false,
       skip_replies: false,
+      skip_removed: false,
     }
   }
 }
@@ -4286,6 +4298,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> HistoryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(History::VT_SKIP_REPLIES, skip_replies, false);
   }
   #[inline]
+  pub fn add_skip_removed(&mut self, skip_removed: bool) {
+    self.fbb_.push_slot::<bool>(History::VT_SKIP_REMOVED, skip_removed, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> HistoryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     HistoryBuilder {
@@ -4312,6 +4328,7 @@ impl ::core::fmt::Debug for History<'_> {
       ds.field("ts", &self.ts());
       ds.field("skip_publications", &self.skip_publications());
       ds.field("skip_replies", &self.skip_replies());
+      ds.field("skip_removed", &self.skip_removed());
       ds.finish()
   }
 }
@@ -5397,6 +5414,7 @@ impl<'a> Kick<'a> {
   pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
   pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
   pub const VT_USER: ::flatbuffers::VOffsetT = 8;
+  pub const VT_REASON: ::flatbuffers::VOffsetT = 10;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -5409,6 +5427,7 @@ impl<'a> Kick<'a> {
   ) -> ::flatbuffers::WIPOffset<Kick<'bldr>> {
     let mut builder = KickBuilder::new(_fbb);
     builder.add_request(args.request);
+    if let Some(x) = args.reason { builder.add_reason(x); }
     if let Some(x) = args.user { builder.add_user(x); }
     if let Some(x) = args.group { builder.add_group(x); }
     builder.finish()
@@ -5436,6 +5455,13 @@ impl<'a> Kick<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Kick::VT_USER, None)}
   }
+  #[inline]
+  pub fn reason(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Kick::VT_REASON, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Kick<'_> {
@@ -5447,6 +5473,7 @@ impl ::flatbuffers::Verifiable for Kick<'_> {
      .visit_field::<u64>("request", Self::VT_REQUEST, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("reason", Self::VT_REASON, false)?
      .finish();
     Ok(())
   }
@@ -5455,6 +5482,7 @@ pub struct KickArgs<'a> {
     pub request: u64,
     pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub reason: Option<::flatbuffers::WIPOffset<&'a str>>,
 }
 impl<'a> Default for KickArgs<'a> {
   #[inline]
@@ -5463,6 +5491,7 @@ impl<'a> Default for KickArgs<'a> {
       request: 0,
       group: None,
       user: None,
+      reason: None,
     }
   }
 }
@@ -5485,6 +5514,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> KickBuilder<'a, 'b, A> {
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Kick::VT_USER, user);
   }
   #[inline]
+  pub fn add_reason(&mut self, reason: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Kick::VT_REASON, reason);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> KickBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     KickBuilder {
@@ -5505,6 +5538,7 @@ impl ::core::fmt::Debug for Kick<'_> {
       ds.field("request", &self.request());
       ds.field("group", &self.group());
       ds.field("user", &self.user());
+      ds.field("reason", &self.reason());
       ds.finish()
   }
 }
@@ -5528,6 +5562,7 @@ impl<'a> Mute<'a> {
   pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
   pub const VT_USER: ::flatbuffers::VOffsetT = 8;
   pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 10;
+  pub const VT_REASON: ::flatbuffers::VOffsetT = 12;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -5541,6 +5576,7 @@ impl<'a> Mute<'a> {
     let mut builder = MuteBuilder::new(_fbb);
     builder.add_until_ms(args.until_ms);
     builder.add_request(args.request);
+    if let Some(x) = args.reason { builder.add_reason(x); }
     if let Some(x) = args.user { builder.add_user(x); }
     if let Some(x) = args.group { builder.add_group(x); }
     builder.finish()
@@ -5575,6 +5611,13 @@ impl<'a> Mute<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(Mute::VT_UNTIL_MS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn reason(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Mute::VT_REASON, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Mute<'_> {
@@ -5587,6 +5630,7 @@ impl ::flatbuffers::Verifiable for Mute<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
      .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("reason", Self::VT_REASON, false)?
      .finish();
     Ok(())
   }
@@ -5596,6 +5640,7 @@ pub struct MuteArgs<'a> {
     pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub until_ms: u64,
+    pub reason: Option<::flatbuffers::WIPOffset<&'a str>>,
 }
 impl<'a> Default for MuteArgs<'a> {
   #[inline]
@@ -5605,6 +5650,7 @@ impl<'a> Default for MuteArgs<'a> {
       group: None,
       user: None,
       until_ms: 0,
+      reason: None,
     }
   }
 }
@@ -5631,6 +5677,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> MuteBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(Mute::VT_UNTIL_MS, until_ms, 0);
   }
   #[inline]
+  pub fn add_reason(&mut self, reason: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Mute::VT_REASON, reason);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> MuteBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     MuteBuilder {
@@ -5652,6 +5702,7 @@ impl ::core::fmt::Debug for Mute<'_> {
       ds.field("group", &self.group());
       ds.field("user", &self.user());
       ds.field("until_ms", &self.until_ms());
+      ds.field("reason", &self.reason());
       ds.finish()
   }
 }
@@ -19157,6 +19208,7 @@ impl<'a> Ban<'a> {
   pub const VT_USER: ::flatbuffers::VOffsetT = 8;
   pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 10;
   pub const VT_DELETE_MESSAGES_S: ::flatbuffers::VOffsetT = 12;
+  pub const VT_REASON: ::flatbuffers::VOffsetT = 14;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -19170,6 +19222,7 @@ impl<'a> Ban<'a> {
     let mut builder = BanBuilder::new(_fbb);
     builder.add_until_ms(args.until_ms);
     builder.add_request(args.request);
+    if let Some(x) = args.reason { builder.add_reason(x); }
     builder.add_delete_messages_s(args.delete_messages_s);
     if let Some(x) = args.user { builder.add_user(x); }
     if let Some(x) = args.group { builder.add_group(x); }
@@ -19212,6 +19265,13 @@ impl<'a> Ban<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u32>(Ban::VT_DELETE_MESSAGES_S, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn reason(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Ban::VT_REASON, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Ban<'_> {
@@ -19225,6 +19285,7 @@ impl ::flatbuffers::Verifiable for Ban<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
      .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
      .visit_field::<u32>("delete_messages_s", Self::VT_DELETE_MESSAGES_S, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("reason", Self::VT_REASON, false)?
      .finish();
     Ok(())
   }
@@ -19235,6 +19296,7 @@ pub struct BanArgs<'a> {
     pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub until_ms: u64,
     pub delete_messages_s: u32,
+    pub reason: Option<::flatbuffers::WIPOffset<&'a str>>,
 }
 impl<'a> Default for BanArgs<'a> {
   #[inline]
@@ -19245,6 +19307,7 @@ impl<'a> Default for BanArgs<'a> {
       user: None,
       until_ms: 0,
       delete_messages_s: 0,
+      reason: None,
     }
   }
 }
@@ -19275,6 +19338,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> BanBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u32>(Ban::VT_DELETE_MESSAGES_S, delete_messages_s, 0);
   }
   #[inline]
+  pub fn add_reason(&mut self, reason: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Ban::VT_REASON, reason);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> BanBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     BanBuilder {
@@ -19297,6 +19364,7 @@ impl ::core::fmt::Debug for Ban<'_> {
       ds.field("user", &self.user());
       ds.field("until_ms", &self.until_ms());
       ds.field("delete_messages_s", &self.delete_messages_s());
+      ds.field("reason", &self.reason());
       ds.finish()
   }
 }
@@ -19578,6 +19646,9 @@ impl<'a> ::flatbuffers::Follow<'a> for BannedUser<'a> {
 impl<'a> BannedUser<'a> {
   pub const VT_USER: ::flatbuffers::VOffsetT = 4;
   pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 6;
+  pub const VT_BY: ::flatbuffers::VOffsetT = 8;
+  pub const VT_REASON: ::flatbuffers::VOffsetT = 10;
+  pub const VT_LOCKED: ::flatbuffers::VOffsetT = 12;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -19590,7 +19661,10 @@ impl<'a> BannedUser<'a> {
   ) -> ::flatbuffers::WIPOffset<BannedUser<'bldr>> {
     let mut builder = BannedUserBuilder::new(_fbb);
     builder.add_until_ms(args.until_ms);
+    if let Some(x) = args.reason { builder.add_reason(x); }
+    if let Some(x) = args.by { builder.add_by(x); }
     if let Some(x) = args.user { builder.add_user(x); }
+    builder.add_locked(args.locked);
     builder.finish()
   }
 
@@ -19609,6 +19683,27 @@ impl<'a> BannedUser<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(BannedUser::VT_UNTIL_MS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn by(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(BannedUser::VT_BY, None)}
+  }
+  #[inline]
+  pub fn reason(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(BannedUser::VT_REASON, None)}
+  }
+  #[inline]
+  pub fn locked(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(BannedUser::VT_LOCKED, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for BannedUser<'_> {
@@ -19619,6 +19714,9 @@ impl ::flatbuffers::Verifiable for BannedUser<'_> {
     v.visit_table(pos)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
      .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("by", Self::VT_BY, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("reason", Self::VT_REASON, false)?
+     .visit_field::<bool>("locked", Self::VT_LOCKED, false)?
      .finish();
     Ok(())
   }
@@ -19626,6 +19724,9 @@ impl ::flatbuffers::Verifiable for BannedUser<'_> {
 pub struct BannedUserArgs<'a> {
     pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub until_ms: u64,
+    pub by: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub reason: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub locked: bool,
 }
 impl<'a> Default for BannedUserArgs<'a> {
   #[inline]
@@ -19633,6 +19734,9 @@ impl<'a> Default for BannedUserArgs<'a> {
     BannedUserArgs {
       user: None,
       until_ms: 0,
+      by: None,
+      reason: None,
+      locked: false,
     }
   }
 }
@@ -19649,6 +19753,18 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> BannedUserBuilder<'a, 'b, A> 
   #[inline]
   pub fn add_until_ms(&mut self, until_ms: u64) {
     self.fbb_.push_slot::<u64>(BannedUser::VT_UNTIL_MS, until_ms, 0);
+  }
+  #[inline]
+  pub fn add_by(&mut self, by: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(BannedUser::VT_BY, by);
+  }
+  #[inline]
+  pub fn add_reason(&mut self, reason: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(BannedUser::VT_REASON, reason);
+  }
+  #[inline]
+  pub fn add_locked(&mut self, locked: bool) {
+    self.fbb_.push_slot::<bool>(BannedUser::VT_LOCKED, locked, false);
   }
   #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> BannedUserBuilder<'a, 'b, A> {
@@ -19670,6 +19786,9 @@ impl ::core::fmt::Debug for BannedUser<'_> {
     let mut ds = f.debug_struct("BannedUser");
       ds.field("user", &self.user());
       ds.field("until_ms", &self.until_ms());
+      ds.field("by", &self.by());
+      ds.field("reason", &self.reason());
+      ds.field("locked", &self.locked());
       ds.finish()
   }
 }
@@ -20003,6 +20122,8 @@ impl<'a> ReadReports<'a> {
   pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
   pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
   pub const VT_CURSOR: ::flatbuffers::VOffsetT = 8;
+  pub const VT_REASONS: ::flatbuffers::VOffsetT = 10;
+  pub const VT_SENDER: ::flatbuffers::VOffsetT = 12;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -20015,6 +20136,8 @@ impl<'a> ReadReports<'a> {
   ) -> ::flatbuffers::WIPOffset<ReadReports<'bldr>> {
     let mut builder = ReadReportsBuilder::new(_fbb);
     builder.add_request(args.request);
+    if let Some(x) = args.sender { builder.add_sender(x); }
+    if let Some(x) = args.reasons { builder.add_reasons(x); }
     if let Some(x) = args.cursor { builder.add_cursor(x); }
     if let Some(x) = args.group { builder.add_group(x); }
     builder.finish()
@@ -20042,6 +20165,20 @@ impl<'a> ReadReports<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadReports::VT_CURSOR, None)}
   }
+  #[inline]
+  pub fn reasons(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(ReadReports::VT_REASONS, None)}
+  }
+  #[inline]
+  pub fn sender(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadReports::VT_SENDER, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReadReports<'_> {
@@ -20053,6 +20190,8 @@ impl ::flatbuffers::Verifiable for ReadReports<'_> {
      .visit_field::<u64>("request", Self::VT_REQUEST, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("cursor", Self::VT_CURSOR, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("reasons", Self::VT_REASONS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("sender", Self::VT_SENDER, false)?
      .finish();
     Ok(())
   }
@@ -20061,6 +20200,8 @@ pub struct ReadReportsArgs<'a> {
     pub request: u64,
     pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub cursor: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub reasons: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub sender: Option<::flatbuffers::WIPOffset<&'a str>>,
 }
 impl<'a> Default for ReadReportsArgs<'a> {
   #[inline]
@@ -20069,6 +20210,8 @@ impl<'a> Default for ReadReportsArgs<'a> {
       request: 0,
       group: None,
       cursor: None,
+      reasons: None,
+      sender: None,
     }
   }
 }
@@ -20091,6 +20234,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadReportsBuilder<'a, 'b, A>
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadReports::VT_CURSOR, cursor);
   }
   #[inline]
+  pub fn add_reasons(&mut self, reasons: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadReports::VT_REASONS, reasons);
+  }
+  #[inline]
+  pub fn add_sender(&mut self, sender: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadReports::VT_SENDER, sender);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadReportsBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReadReportsBuilder {
@@ -20111,6 +20262,138 @@ impl ::core::fmt::Debug for ReadReports<'_> {
       ds.field("request", &self.request());
       ds.field("group", &self.group());
       ds.field("cursor", &self.cursor());
+      ds.field("reasons", &self.reasons());
+      ds.field("sender", &self.sender());
+      ds.finish()
+  }
+}
+pub enum ReportedVersionOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReportedVersion<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReportedVersion<'a> {
+  type Inner = ReportedVersion<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReportedVersion<'a> {
+  pub const VT_REPORTED_MS: ::flatbuffers::VOffsetT = 4;
+  pub const VT_BODY: ::flatbuffers::VOffsetT = 6;
+  pub const VT_TRUNCATED: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReportedVersion { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReportedVersionArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReportedVersion<'bldr>> {
+    let mut builder = ReportedVersionBuilder::new(_fbb);
+    builder.add_reported_ms(args.reported_ms);
+    if let Some(x) = args.body { builder.add_body(x); }
+    builder.add_truncated(args.truncated);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn reported_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReportedVersion::VT_REPORTED_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn body(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(ReportedVersion::VT_BODY, None)}
+  }
+  #[inline]
+  pub fn truncated(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReportedVersion::VT_TRUNCATED, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReportedVersion<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("reported_ms", Self::VT_REPORTED_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("body", Self::VT_BODY, false)?
+     .visit_field::<bool>("truncated", Self::VT_TRUNCATED, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReportedVersionArgs<'a> {
+    pub reported_ms: u64,
+    pub body: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub truncated: bool,
+}
+impl<'a> Default for ReportedVersionArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReportedVersionArgs {
+      reported_ms: 0,
+      body: None,
+      truncated: false,
+    }
+  }
+}
+
+pub struct ReportedVersionBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReportedVersionBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_reported_ms(&mut self, reported_ms: u64) {
+    self.fbb_.push_slot::<u64>(ReportedVersion::VT_REPORTED_MS, reported_ms, 0);
+  }
+  #[inline]
+  pub fn add_body(&mut self, body: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedVersion::VT_BODY, body);
+  }
+  #[inline]
+  pub fn add_truncated(&mut self, truncated: bool) {
+    self.fbb_.push_slot::<bool>(ReportedVersion::VT_TRUNCATED, truncated, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReportedVersionBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReportedVersionBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReportedVersion<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReportedVersion<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReportedVersion");
+      ds.field("reported_ms", &self.reported_ms());
+      ds.field("body", &self.body());
+      ds.field("truncated", &self.truncated());
       ds.finish()
   }
 }
@@ -20135,6 +20418,10 @@ impl<'a> ReportedMessage<'a> {
   pub const VT_SEQ: ::flatbuffers::VOffsetT = 8;
   pub const VT_REPORTED_MS: ::flatbuffers::VOffsetT = 10;
   pub const VT_REASONS: ::flatbuffers::VOffsetT = 12;
+  pub const VT_SENDER: ::flatbuffers::VOffsetT = 14;
+  pub const VT_VERSIONS: ::flatbuffers::VOffsetT = 16;
+  pub const VT_CONTENT_TYPE: ::flatbuffers::VOffsetT = 18;
+  pub const VT_ATTACHMENTS: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -20148,6 +20435,10 @@ impl<'a> ReportedMessage<'a> {
     let mut builder = ReportedMessageBuilder::new(_fbb);
     builder.add_reported_ms(args.reported_ms);
     builder.add_seq(args.seq);
+    if let Some(x) = args.attachments { builder.add_attachments(x); }
+    if let Some(x) = args.content_type { builder.add_content_type(x); }
+    if let Some(x) = args.versions { builder.add_versions(x); }
+    if let Some(x) = args.sender { builder.add_sender(x); }
     if let Some(x) = args.reasons { builder.add_reasons(x); }
     builder.add_epoch(args.epoch);
     if let Some(x) = args.channel { builder.add_channel(x); }
@@ -20190,6 +20481,34 @@ impl<'a> ReportedMessage<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(ReportedMessage::VT_REASONS, None)}
   }
+  #[inline]
+  pub fn sender(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReportedMessage::VT_SENDER, None)}
+  }
+  #[inline]
+  pub fn versions(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ReportedVersion<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ReportedVersion>>>>(ReportedMessage::VT_VERSIONS, None)}
+  }
+  #[inline]
+  pub fn content_type(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReportedMessage::VT_CONTENT_TYPE, None)}
+  }
+  #[inline]
+  pub fn attachments(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment>>>>(ReportedMessage::VT_ATTACHMENTS, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReportedMessage<'_> {
@@ -20203,6 +20522,10 @@ impl ::flatbuffers::Verifiable for ReportedMessage<'_> {
      .visit_field::<u64>("seq", Self::VT_SEQ, false)?
      .visit_field::<u64>("reported_ms", Self::VT_REPORTED_MS, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("reasons", Self::VT_REASONS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("sender", Self::VT_SENDER, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ReportedVersion>>>>("versions", Self::VT_VERSIONS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("content_type", Self::VT_CONTENT_TYPE, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Attachment>>>>("attachments", Self::VT_ATTACHMENTS, false)?
      .finish();
     Ok(())
   }
@@ -20213,6 +20536,10 @@ pub struct ReportedMessageArgs<'a> {
     pub seq: u64,
     pub reported_ms: u64,
     pub reasons: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub sender: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub versions: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ReportedVersion<'a>>>>>,
+    pub content_type: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub attachments: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>>>,
 }
 impl<'a> Default for ReportedMessageArgs<'a> {
   #[inline]
@@ -20223,6 +20550,10 @@ impl<'a> Default for ReportedMessageArgs<'a> {
       seq: 0,
       reported_ms: 0,
       reasons: None,
+      sender: None,
+      versions: None,
+      content_type: None,
+      attachments: None,
     }
   }
 }
@@ -20253,6 +20584,22 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReportedMessageBuilder<'a, 'b
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedMessage::VT_REASONS, reasons);
   }
   #[inline]
+  pub fn add_sender(&mut self, sender: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedMessage::VT_SENDER, sender);
+  }
+  #[inline]
+  pub fn add_versions(&mut self, versions: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<ReportedVersion<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedMessage::VT_VERSIONS, versions);
+  }
+  #[inline]
+  pub fn add_content_type(&mut self, content_type: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedMessage::VT_CONTENT_TYPE, content_type);
+  }
+  #[inline]
+  pub fn add_attachments(&mut self, attachments: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Attachment<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReportedMessage::VT_ATTACHMENTS, attachments);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReportedMessageBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReportedMessageBuilder {
@@ -20275,6 +20622,10 @@ impl ::core::fmt::Debug for ReportedMessage<'_> {
       ds.field("seq", &self.seq());
       ds.field("reported_ms", &self.reported_ms());
       ds.field("reasons", &self.reasons());
+      ds.field("sender", &self.sender());
+      ds.field("versions", &self.versions());
+      ds.field("content_type", &self.content_type());
+      ds.field("attachments", &self.attachments());
       ds.finish()
   }
 }
@@ -23805,6 +24156,7 @@ impl<'a> ReadFiles<'a> {
   pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
   pub const VT_EPOCH: ::flatbuffers::VOffsetT = 10;
   pub const VT_SEQ: ::flatbuffers::VOffsetT = 12;
+  pub const VT_REPORTED: ::flatbuffers::VOffsetT = 14;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -23821,6 +24173,7 @@ impl<'a> ReadFiles<'a> {
     builder.add_epoch(args.epoch);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_reported(args.reported);
     builder.finish()
   }
 
@@ -23860,6 +24213,13 @@ impl<'a> ReadFiles<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(ReadFiles::VT_SEQ, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn reported(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadFiles::VT_REPORTED, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReadFiles<'_> {
@@ -23873,6 +24233,7 @@ impl ::flatbuffers::Verifiable for ReadFiles<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
      .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
      .visit_field::<u64>("seq", Self::VT_SEQ, false)?
+     .visit_field::<bool>("reported", Self::VT_REPORTED, false)?
      .finish();
     Ok(())
   }
@@ -23883,6 +24244,7 @@ pub struct ReadFilesArgs<'a> {
     pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub epoch: u32,
     pub seq: u64,
+    pub reported: bool,
 }
 impl<'a> Default for ReadFilesArgs<'a> {
   #[inline]
@@ -23893,6 +24255,7 @@ impl<'a> Default for ReadFilesArgs<'a> {
       channel: None,
       epoch: 0,
       seq: 0,
+      reported: false,
     }
   }
 }
@@ -23923,6 +24286,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadFilesBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(ReadFiles::VT_SEQ, seq, 0);
   }
   #[inline]
+  pub fn add_reported(&mut self, reported: bool) {
+    self.fbb_.push_slot::<bool>(ReadFiles::VT_REPORTED, reported, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadFilesBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReadFilesBuilder {
@@ -23945,6 +24312,7 @@ impl ::core::fmt::Debug for ReadFiles<'_> {
       ds.field("channel", &self.channel());
       ds.field("epoch", &self.epoch());
       ds.field("seq", &self.seq());
+      ds.field("reported", &self.reported());
       ds.finish()
   }
 }

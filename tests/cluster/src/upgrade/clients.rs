@@ -40,6 +40,11 @@ pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()
         command.arg(client).arg("--cluster").arg(&cluster);
         succeed(&mut command).context("the released Python client")?;
         clients.python = true;
+        let receiver = orders.released.release.source()?.join("docs/moderation-hook.py");
+        if receiver.is_file() {
+            let reviewed = moderation::receiver_reviews_reactions(python, &receiver, new, &cluster).await;
+            reviewed.context("the released hook receiver")?;
+        }
     }
     let moderated = moderation::chat_under_hook(old, new, &cluster).await;
     moderated.context("the released chat under a pre-send hook")?;

@@ -81,6 +81,10 @@ async fn raise(
     finish: &mut Finish,
 ) -> Result<()> {
     let is_older = released < ClusterVersion::NEWEST;
+    let has_sanctions = is_older && released.stores_bans() && released.stores_reports();
+    if has_sanctions {
+        moderation::report_and_ban(&Ctl::of(system))?;
+    }
     // Try the new tool before any node is restarted. Skip this for the first release, whose nodes it cannot query for their versions.
     if is_older && released > ClusterVersion::V1 {
         let cores = ["core-1", "core-2", "core-3"].map(|core| (core, "older"));
@@ -120,6 +124,9 @@ async fn raise(
     };
     ensure!(outcome.finished, "the cluster version does not rise: {outcome:?}");
     finish.level = outcome.level;
+    if has_sanctions {
+        moderation::close_and_lift(new, &cluster).await?;
+    }
     Ok(())
 }
 

@@ -1,11 +1,13 @@
-//! Moderation across an upgrade: bans need the new cluster version, and released clients work under a pre-send hook.
+//! Moderation across an upgrade: bans need the new cluster version, old bans and reports stay, and released clients and receivers work
+//! under a pre-send hook.
 
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -16,8 +18,9 @@ use serde_json::{Value, json};
 use throng_client::{BanOptions, Code, GroupId, UserId};
 use tokio::net::TcpListener;
 
+use super::{PATIENCE, reactions};
 use crate::ctl::Ctl;
-use crate::process::{self, Binary};
+use crate::process::{self, Binary, Running};
 use crate::sdk;
 
 const GROUP: &str = "moderated";
@@ -48,6 +51,73 @@ pub async fn refuses_bans(new: &Binary, cluster: &Path) -> Result<()> {
         is_refused,
         "a back end's ban is not refused as unsupported: {called:?}"
     );
+    Ok(())
+}
+
+/// Reports a message and bans its sender.
+pub fn report_and_ban(ctl: &Ctl) -> Result<()> {
+    let call = |method, path: &str, body| ctl.api(method, &format!("groups/{GROUP}{path}"), &body);
+    call("PUT", "", json!({"creator": "ann"}))?;
+    call("PUT", "/channels/hall", Value::Null)?;
+    call("POST", "/members", json!({"users": ["eve"]}))?;
+    let sent = call(
+        "POST",
+        "/channels/hall/messages",
+        json!({"sender": "eve", "text": REJECTED}),
+    )?;
+    let sent: Value = serde_json::from_str(&sent)?;
+    let place = sent["place"].as_str().context("a message without a place")?;
+    call(
+        "POST",
+        &format!("/channels/hall/messages/{place}/report"),
+        json!({"by": "ann"}),
+    )?;
+    call("PUT", "/bans/eve", json!({})).map(drop)
+}
+
+/// The report and the ban of [`report_and_ban`] are listed, and a moderator closes and lifts them.
+pub async fn close_and_lift(new: &Binary, cluster: &Path) -> Result<()> {
+    let (ann, group) = (sdk::connect(new, cluster, "ann", 0).await?, GroupId::new(GROUP)?);
+    let (reports, bans) = (ann.reports(&group, 0).await?, ann.bans(&group, 0).await?);
+    let ([report], [ban]) = (&reports[..], &bans[..]) else {
+        bail!("one report and one ban should be listed: {reports:?}, {bans:?}");
+    };
+    ann.close_report(&group, &report.channel, report.position).await?;
+    ann.unban(&group, &ban.user).await?;
+    let (reports, bans) = (ann.reports(&group, 0).await?, ann.bans(&group, 0).await?);
+    ann.close().await;
+    ensure!(
+        reports.is_empty() && bans.is_empty(),
+        "{reports:?} and {bans:?} are left"
+    );
+    Ok(())
+}
+
+/// A release's unchanged example receiver rejects a link in a reaction, and allows a word.
+pub async fn receiver_reviews_reactions(
+    python: &Path,
+    receiver: &Path,
+    new: &Binary,
+    cluster: &Path,
+) -> Result<()> {
+    let (ann, group, channel, message) = reactions::post(new, cluster).await?;
+    let (ctl, saved) = (Ctl::new(new, cluster), cluster.with_file_name("hook.json"));
+    let mut receiver = Running::start(Command::new(python).arg(receiver).arg(&saved).arg("0"))?;
+    let url = receiver.wait_for_line("http://", PATIENCE)?;
+    let hook = json!({"url": url.trim(), "timeout_ms": 5_000, "on_failure": "reject"});
+    std::fs::write(&saved, ctl.api("PUT", "moderation/hooks/released", &hook)?)?;
+    let policy = json!({"word_lists": [], "hook": "released"});
+    ctl.api("PUT", &format!("groups/{group}/moderation"), &policy)?;
+    let link = ann
+        .add_reaction(&group, &channel, message, "https://spam.example")
+        .await;
+    let reason = link.as_ref().err().and_then(|error| error.rejection_reason());
+    ensure!(
+        reason == Some("New members may not post links."),
+        "a link is not rejected: {link:?}"
+    );
+    ann.add_reaction(&group, &channel, message, "bravo").await?;
+    ann.close().await;
     Ok(())
 }
 

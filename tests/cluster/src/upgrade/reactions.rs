@@ -90,7 +90,7 @@ fn start_chat(build: &Binary, cluster: &Path, user: &str) -> Result<Running> {
 }
 
 /// Creates the channel, and sends a message.
-async fn post(new: &Binary, cluster: &Path) -> Result<(Client, GroupId, ChannelId, Position)> {
+pub(super) async fn post(new: &Binary, cluster: &Path) -> Result<(Client, GroupId, ChannelId, Position)> {
     let (group, channel) = (GroupId::new(GROUP)?, ChannelId::new(CHANNEL)?);
     let ann = sdk::connect(new, cluster, "ann", 0).await?;
     ann.create_group(&group).await?;

@@ -6,6 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use serde_json::Value;
 use throng_fuzz::token as tokens;
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{
     self, AccessChange, Change, ChannelInfo, ClusterHello, Direction, FeedEvent, FeedRequest, Fence,
     FenceKind, Grant, GrantClaims, GroupRequest, MetaRequest, Permissions, PresenceEvent, PresenceRequest,
@@ -235,6 +236,8 @@ fn change(id: u64, target: u64, change: Change) -> MessageCommand {
             seq: Seq(target),
         },
         change: change.into(),
+        note: None,
+        lock: None,
     })
 }
 
@@ -376,6 +379,7 @@ fn kick(by: Option<UserNumber>, since: Option<u64>) -> ManagementCommand {
         by,
         since,
         proposed_ms: NOW_MS,
+        note: Note::default(),
     }
 }
 
@@ -460,6 +464,7 @@ fn commands() -> Vec<Command> {
             until_ms: NOW_MS + 1_000,
             by: Some(number),
             proposed_ms: NOW_MS,
+            note: Note::default(),
         },
         kick(None, None),
         ManagementCommand::Leave {

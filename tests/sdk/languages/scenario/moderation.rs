@@ -1,5 +1,7 @@
 //! Word lists, reports and bans.
 
+use std::{env, fs};
+
 use serde_json::{Value, json};
 
 use super::messages::send;
@@ -9,7 +11,7 @@ use super::{Cast, TOWN, contains, with};
 /// In the year 2100.
 const FUTURE_MS: u64 = 4_102_444_800_000;
 
-/// Each peer creates a group with word lists. Its neighbour writes and reports there, and is banned.
+/// Each peer creates a group with word lists. Its neighbour writes there, and is reported and banned.
 pub fn ban_and_report(cast: &Cast) {
     for (action, word) in [("reject", "lottery"), ("mask", "darn")] {
         let list = json!({"action": action, "words": [word]});
@@ -40,16 +42,83 @@ pub fn ban_and_report(cast: &Cast) {
         guest.call("modify", &with(&message, json!({"text": "oh darn"})));
         shows(guest, &board, "oh ****");
 
-        let position = send(owner, &board, json!({"text": "buy now"}));
+        let position = send(guest, &board, json!({"text": "buy now"}));
         let message = with(&board, json!({"target": position}));
-        guest.call("report", &with(&message, json!({"reason": "spam"})));
+        owner.call("report", &with(&message, json!({"reason": "spam"})));
         let report = json!({"channel": "board", "position": position, "reasons": ["spam"]});
         owner.expect("reports", &board, &json!([report]));
         owner.call("close_report", &message);
         owner.expect("reports", &board, &json!([]));
 
+        // Releases up to 0.2.0 keep neither evidence nor reasons.
+        if env::var_os("THRONG_RELEASED").is_none() {
+            read_evidence(cast, owner, guest, &board);
+            give_reasons(cast, owner, guest, &board);
+        }
         ban(owner, guest, &board);
     }
+}
+
+/// The report of the guest's file outlasts its recall.
+fn read_evidence(cast: &Cast, owner: &Peer, guest: &Peer, board: &Value) {
+    let (source, saved) = (
+        cast.stage.dir().join("offer"),
+        cast.stage.dir().join(format!("evidence-{}", owner.user)),
+    );
+    fs::write(&source, "cheap").expect("written");
+    guest.call(
+        "upload",
+        &with(
+            board,
+            json!({"path": source, "media_type": "image/png", "width": 4, "text": "look"}),
+        ),
+    );
+    let is_last = |entries: &Value| {
+        entries
+            .as_array()
+            .and_then(|all| all.last())
+            .is_some_and(|last| last["text"] == "look")
+    };
+    let entries = owner.poll("history", board, is_last);
+    let entry = entries.as_array().and_then(|all| all.last()).expect("an entry");
+    let message = with(board, json!({"target": entry["position"]}));
+    owner.call("report", &with(&message, json!({"reason": "illegal"})));
+    guest.call("recall", &message);
+
+    let id = &entry["attachments"][0]["id"];
+    let report =
+        json!({"sender": guest.user, "texts": ["look"], "attachments": [{"id": id, "name": "offer"}]});
+    for (filter, found) in [
+        (
+            json!({"reasons": ["spam", "illegal"], "sender": guest.user}),
+            json!([report]),
+        ),
+        (json!({"reasons": ["spam"]}), json!([])),
+        (json!({"sender": owner.user}), json!([])),
+    ] {
+        owner.expect("reports", &with(board, filter), &found);
+    }
+    owner.call(
+        "download",
+        &with(&message, json!({"file": id, "path": saved, "reported": true})),
+    );
+    assert_eq!(fs::read(&saved).expect("saved"), b"cheap", "{}", owner.user);
+}
+
+fn give_reasons(cast: &Cast, owner: &Peer, guest: &Peer, board: &Value) {
+    let too_long = with(
+        board,
+        json!({"user": guest.user, "seconds": 60, "reason": "r".repeat(513)}),
+    );
+    for op in ["kick", "mute", "ban"] {
+        owner.refused(op, &too_long, "invalid_field");
+    }
+    owner.call("ban", &with(board, json!({"user": "troll", "reason": "links"})));
+    owner.expect("bans", board, &json!([{"by": owner.user, "reason": "links"}]));
+    let path = format!("groups/forum-{}/bans/troll", owner.user);
+    cast.stage.call("PUT", &path, &json!({"locked": true}));
+    owner.expect("bans", board, &json!([{"by": null, "locked": true}]));
+    cast.stage.call("DELETE", &path, &Value::Null);
 }
 
 #[track_caller]

@@ -56,8 +56,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     }
     let last = run.history.events().last();
     let ended_us = last.map_or(0, |event| event.at_us);
-    // Notices about quoted messages do not count towards the limit.
-    let head = Seq(log.head.0 - notices(log));
+    let head = Seq(log.head.0 - exempt(log));
     let end = not_too_early(&rules, &entries, (log.oldest, head), ended_us);
     end.map_err(|why| Violation::in_logs(format!("{RETAINED} begins with {}: {why}", log.oldest)))?;
     all_gone(run, log)
@@ -222,10 +221,14 @@ fn check_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
     Ok(())
 }
 
-/// The number of retained notices about quoted messages, which do not count towards the limit.
-fn notices(log: &ChannelLog) -> u64 {
+/// The number of retained entries that do not count towards the limit: notices about quoted messages and, from cluster version 5, changes.
+fn exempt(log: &ChannelLog) -> u64 {
+    let is_exempt = |seq: Seq, kind: u8| match log.exempt_from != Seq(0) && seq >= log.exempt_from {
+        true => kind != EntryKind::Message.number(),
+        false => kind == EntryKind::Quoted.number(),
+    };
     let kept = log.entries.iter().filter(|stored| stored.seen.seq >= log.oldest);
-    kept.filter(|stored| stored.shown.kind == EntryKind::Quoted.number())
+    kept.filter(|stored| is_exempt(stored.seen.seq, stored.shown.kind))
         .count() as u64
 }
 
@@ -265,7 +268,7 @@ fn all_gone(run: &Run, log: &ChannelLog) -> Result<(), Violation> {
             matches!(other.answer(), Some(Answer::Fenced { .. })) && other.answered_us() < last.at_us;
         other.op == last.op || is_over
     });
-    if alone && log.oldest.0.saturating_add(entries) <= log.head.0 - notices(log) {
+    if alone && log.oldest.0.saturating_add(entries) <= log.head.0 - exempt(log) {
         let text = format!(
             "{RETAINED} keeps {entries} entries, and has {} to {}",
             log.oldest, log.head
@@ -319,18 +322,28 @@ mod tests {
             "two were enough before there were any"
         );
         assert_eq!(story(&[KEPT], 1).check_with(check), Ok(()));
-        let mut left = story(&[KEPT], 1);
-        for replica in &mut left.logs.replicas {
-            let log = &mut replica.channels[usize::from(RETAINED.0)];
-            let more = (7..=9).map(|seq| crate::logs::Stored {
-                seen: seen(User(1), seq),
-                shown: MESSAGE,
-                index: 10 * seq,
-            });
-            log.entries.extend(more);
-            log.head = Seq(9);
+        // A ninth entry may be left only if it is a change from cluster version 5.
+        let (message, change) = (EntryKind::Message, EntryKind::Delete);
+        for (ninth, exempt_from, fine) in [
+            (message, 0, false),
+            (message, 9, false),
+            (change, 0, false),
+            (change, 9, true),
+        ] {
+            let mut left = story(&[KEPT], 1);
+            for replica in &mut left.logs.replicas {
+                let log = &mut replica.channels[usize::from(RETAINED.0)];
+                let more = (7..=9).map(|seq| crate::logs::Stored {
+                    seen: seen(User(1), seq),
+                    shown: MESSAGE,
+                    index: 10 * seq,
+                });
+                log.entries.extend(more);
+                log.entries[8].shown.kind = ninth.number();
+                (log.head, log.exempt_from) = (Seq(9), Seq(exempt_from));
+            }
+            assert_eq!(left.check_with(check).is_ok(), fine, "{ninth:?} {exempt_from}");
         }
-        assert!(left.check_with(check).is_err(), "a ninth entry is left");
     }
 
     #[test]

@@ -110,6 +110,7 @@ impl Story {
                     head: Seq(0),
                     last_ts: Ts(0),
                     oldest: Seq(1),
+                    exempt_from: Seq(0),
                     entries: Vec::new(),
                 })
                 .collect(),

@@ -1,7 +1,8 @@
 //! Bans that delete their users' messages, under faults: a message leader dies during the scan, the management leader during the
 //! request, and then the seed's random faults strike.
 //!
-//! Each round bans two users who keep sending. Afterwards they are unbanned and write again, which no later scan may delete.
+//! Each round bans two users who keep sending, and who have left a key, a reaction and a report on another's message. Afterwards they are
+//! unbanned and write again, which no later scan may delete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use anyhow::{Context as _, Result};
 use futures_util::future::try_join_all;
 use rand::Rng as _;
 use throng_client::{
-    BanOptions, ChannelId, Client as Sdk, Code, Direction, Entry, EntryKind, GroupId, Hole, Seq,
+    BanOptions, ChannelId, Client as Sdk, Code, Direction, Entry, EntryKind, GroupId, Hole, Position,
+    ReportReason, Seq,
 };
 use throng_protocol::ids::ShardId;
 use throng_protocol::limits::{DELETE_MESSAGES_S_MAX, PAGE_ENTRIES_DEFAULT};
@@ -25,7 +27,7 @@ use crate::world::CREATOR;
 pub(crate) const SCENARIO: Scenario = Scenario { name: "bans", run };
 
 /// The longest that one step of the script may take.
-const STEP_MAX: Us = 120 * SECOND;
+pub(super) const STEP_MAX: Us = 120 * SECOND;
 
 /// The owner, two users for each of three rounds, and one who is never banned.
 const USERS: u8 = 8;
@@ -36,34 +38,38 @@ const CHANNELS: usize = 3;
 const MESSAGES: usize = 130;
 
 /// The time from the start of a round to its bans, for which a fault can wait.
-const LEAD: Us = 300 * MS;
+pub(super) const LEAD: Us = 300 * MS;
 
 /// The shortest downtime of a killed leader.
-const DOWNTIME: Us = 500 * MS;
+pub(super) const DOWNTIME: Us = 500 * MS;
 
 /// The time in which a recovered cluster must finish the deletions.
 const DELETION_MAX: Us = 30 * SECOND;
 
 /// The body of all messages before their sender's ban, and of the one after the unban.
-const EARLIER: &str = "earlier";
-const LATER: &str = "later";
+pub(super) const EARLIER: &str = "earlier";
+pub(super) const LATER: &str = "later";
+
+const REACTION: &str = "👍";
 
 #[derive(Debug)]
-struct World {
+pub(super) struct World {
     env: Env,
-    group: GroupId,
-    channels: Vec<ChannelId>,
+    pub(super) group: GroupId,
+    pub(super) channels: Vec<ChannelId>,
     /// The group's shard.
-    management: ShardId,
+    pub(super) management: ShardId,
     /// The shard of the first channel.
-    message: ShardId,
+    pub(super) message: ShardId,
+    /// A message of the last user in the first channel. Each of the others has left a key, a reaction and a report on it.
+    marked: Position,
     /// By user.
     sessions: Vec<Sdk>,
 }
 
 extend!(World, env: Env);
 
-type Fault<'a> = &'a dyn Fn(&mut Stage) -> Result<()>;
+pub(super) type Fault<'a> = &'a dyn Fn(&mut Stage) -> Result<()>;
 
 fn run(options: Options, findings: &mut Findings) -> Result<()> {
     let mut stage = Stage::new(options, STEP_MAX)?;
@@ -101,7 +107,7 @@ fn play(stage: &mut Stage, world: &Arc<World>) -> Result<()> {
 }
 
 impl World {
-    async fn create(env: Env) -> Result<Arc<Self>> {
+    pub(super) async fn create(env: Env) -> Result<Arc<Self>> {
         let (group, map) = (GroupId::new("town")?, env.create_app().await?);
         let (mut sessions, mut channels) = (Vec::new(), Vec::new());
         for user in (0..USERS).map(User) {
@@ -123,6 +129,17 @@ impl World {
             }
             try_join_all(sends).await?;
         }
+        let (author, others) = sessions.split_last().context("no user")?;
+        let ack = author.send(&group, &channels[0], EARLIER).await?;
+        let (epoch, seq) = (ack.epoch, ack.seq);
+        let marked = Position { epoch, seq };
+        for (number, sdk) in others.iter().enumerate() {
+            let keys = vec![(number.to_string(), EARLIER.to_owned())];
+            sdk.expand(&group, &channels[0], marked, keys, Vec::new()).await?;
+            sdk.add_reaction(&group, &channels[0], marked, REACTION).await?;
+            sdk.report(&group, &channels[0], marked, ReportReason::Spam)
+                .await?;
+        }
         let management = map.shard_of(PlacementKey::Group(&env.app, &group));
         let message = map.shard_of(PlacementKey::Channel(&env.app, &group, &channels[0]));
         let (management, message) = (
@@ -135,6 +152,7 @@ impl World {
             channels,
             management,
             message,
+            marked,
             sessions,
         }))
     }
@@ -172,7 +190,7 @@ impl World {
     }
 
     /// Waits for the next deletion in the first channel.
-    async fn await_deletion(self: Arc<Self>) -> Result<()> {
+    pub(super) async fn await_deletion(self: Arc<Self>) -> Result<()> {
         let head = throng_client::From::Head;
         let mut entries = self
             .session(CREATOR)
@@ -188,9 +206,17 @@ impl World {
         let is_message = |entry: &&Entry| entry.kind == EntryKind::Message.number();
         let is_left = |entry: &Entry| banned.contains(&entry.sender) && entry.body == EARLIER;
         let deadline = self.now() + DELETION_MAX;
-        while self.read().await?.iter().any(is_left) && self.now() < deadline {
+        let due = [usize::from(USERS) - 1 - banned.len(); 3];
+        while (self.read().await?.iter().any(is_left) || self.marks().await? != due) && self.now() < deadline
+        {
             wait(SECOND).await;
         }
+        let marks = self.marks().await?;
+        self.check(
+            "only the other users' keys, reactions and reports stay",
+            marks == due,
+            || format!("{marks:?} instead of {due:?}"),
+        );
         // Read once more, because the last deletions may have fallen between two pages.
         let log = self.read().await?;
         let (mut deleted, mut later) = (0, 0);
@@ -228,8 +254,24 @@ impl World {
         Ok(())
     }
 
+    /// The numbers of keys, reactors and reporters of the marked message.
+    async fn marks(&self) -> Result<[usize; 3]> {
+        let (owner, group, channel) = (self.session(CREATOR), &self.group, &self.channels[0]);
+        let keys = owner
+            .whole_expansion(group, channel, self.marked)
+            .await?
+            .expansion;
+        let reactors = owner
+            .reactors(group, channel, self.marked, REACTION, None, 0)
+            .await?
+            .users;
+        let reports = owner.reports(group, 0).await?;
+        let reporters = reports.iter().map(|report| report.reasons.len()).sum();
+        Ok([keys.len(), reactors.len(), reporters])
+    }
+
     /// The entries of all channels.
-    async fn read(&self) -> Result<Vec<Entry>> {
+    pub(super) async fn read(&self) -> Result<Vec<Entry>> {
         let (owner, mut log) = (self.session(CREATOR), Vec::new());
         for channel in &self.channels {
             let mut after = Seq(0);

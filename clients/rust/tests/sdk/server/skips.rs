@@ -54,6 +54,31 @@ impl World {
 }
 
 impl Connection {
+    pub(super) async fn history(&mut self, read: History) {
+        self.world.history_reads.fetch_add(1, Ordering::SeqCst);
+        let mut prev = self.prev(&read);
+        if read.skip_removed && self.world.skips_removed.load(Ordering::SeqCst) {
+            let log = self.world.log(&read.group, &read.channel);
+            let has_content = |entry: &Entry| entry.kind == 1 && entry.hole == 0;
+            let (before, after) = log.split_at((prev.0 as usize).min(log.len()));
+            if !after.iter().take(PAGE).any(has_content) {
+                let start = match read.direction {
+                    Direction::Before => before
+                        .iter()
+                        .rposition(has_content)
+                        .map_or(0, |last| (last + 2).saturating_sub(PAGE)),
+                    Direction::After => after
+                        .iter()
+                        .position(has_content)
+                        .map_or(log.len(), |first| before.len() + first),
+                };
+                prev = Seq(start as u64);
+            }
+        }
+        self.page(read.request, read.group, read.channel, prev, read.ts)
+            .await;
+    }
+
     /// Served only for a hot channel; other tests rely on the refusal.
     pub(super) async fn messages(&mut self, read: ReadMessages) {
         if self.world.skip_reason.lock().unwrap().is_none() {

@@ -39,7 +39,21 @@ extension Client {
         _ id: UInt64, of message: Position, group: String, channel: String, to file: URL,
         progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
     ) async throws {
-        guard let url = try await fileURLs(of: message, group: group, channel: channel).urls[id] else {
+        try await save(id, of: fileURLs(of: message, group: group, channel: channel), to: file, progress: progress)
+    }
+
+    /// Saves a file of ``reportFiles(of:group:channel:)``, like any other download.
+    public func downloadReported(
+        _ id: UInt64, of message: Position, group: String, channel: String, to file: URL,
+        progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
+    ) async throws {
+        try await save(id, of: reportFiles(of: message, group: group, channel: channel), to: file, progress: progress)
+    }
+
+    private func save(
+        _ id: UInt64, of files: FileURLs, to file: URL, progress: @Sendable (UInt64, UInt64) -> Void
+    ) async throws {
+        guard let url = files.urls[id] else {
             throw ThrongError(code: "target_unknown", "the message has no such file")
         }
         let partial = file.deletingLastPathComponent().appendingPathComponent(".\(UUID().uuidString).part")
@@ -61,7 +75,18 @@ extension Client {
 
     /// Returns short-lived download URLs for a message's attachments and thumbnails.
     public func fileURLs(of message: Position, group: String, channel: String) async throws -> FileURLs {
-        let reply = try await submit(.readFiles, group, channel, message)
+        try await readFiles(group, channel, message, reported: false)
+    }
+
+    /// Returns URLs for the files that a message's open report keeps, even after a recall. Needs `delete_messages`.
+    public func reportFiles(of message: Position, group: String, channel: String) async throws -> FileURLs {
+        try await readFiles(group, channel, message, reported: true)
+    }
+
+    private func readFiles(
+        _ group: String, _ channel: String, _ message: Position, reported: Bool
+    ) async throws -> FileURLs {
+        let reply = try await submit(.readFiles(reported: reported), group, channel, message)
         guard case .foundFiles(let urls, let expiresInMs) = reply else { throw ThrongError.unexpected }
         return FileURLs(urls: try urls.mapValues(httpURL), expiresInMs: expiresInMs)
     }

@@ -43,16 +43,19 @@ extension Client {
         return Rights(rights)
     }
 
-    /// Removes a user from a group.
+    /// Removes a user from a group. A `reason` of up to 512 bytes goes to the app's back end.
     @discardableResult
-    public func kick(user: String, group: String) async throws -> Fence {
-        try await Fence(submit(.kick(user: user), group))
+    public func kick(user: String, group: String, reason: String = "") async throws -> Fence {
+        try await Fence(submit(.kick(user: user, reason: reason), group))
     }
 
-    /// Prevents a user from sending to a group for a number of seconds.
+    /// Prevents a user from sending to a group for a number of seconds, with a `reason` as for a kick.
     @discardableResult
-    public func mute(user: String, group: String, for duration: TimeInterval) async throws -> Fence {
-        try await Fence(submit(.mute(user: user, durationMs: milliseconds(duration, of: "for")), group))
+    public func mute(
+        user: String, group: String, for duration: TimeInterval, reason: String = ""
+    ) async throws -> Fence {
+        let durationMs = try milliseconds(duration, of: "for")
+        return try await Fence(submit(.mute(user: user, durationMs: durationMs, reason: reason), group))
     }
 
     /// Ends a user's mute.

@@ -7,26 +7,26 @@ extension Client {
     ///
     /// The user need not be a member, and a new ban replaces the old one. `until` is compared with the cluster's clock.
     /// `deleteMessages` deletes the user's messages of that many past seconds, at most 86,400, in the background, and
-    /// needs the permission `delete_messages`.
+    /// needs the permission `delete_messages`. The app and the moderators see the `reason`, of up to 512 bytes.
     @discardableResult
     public func ban(
-        user: String, group: String, until: Date? = nil, deleteMessages: TimeInterval = 0
+        user: String, group: String, until: Date? = nil, deleteMessages: TimeInterval = 0, reason: String = ""
     ) async throws -> Fence {
         let untilMs = try until?.unixMilliseconds(of: "until")
         let deleteMs = try milliseconds(deleteMessages, of: "deleteMessages")
         let terms = BanTerms(untilMs: untilMs, durationMs: nil, deleteMessagesMs: deleteMs)
-        return try await Fence(submit(.ban(user: user, terms: terms), group))
+        return try await Fence(submit(.ban(user: user, terms: terms, reason: reason), group))
     }
 
     /// Bans a user for a number of seconds, even if the device's clock is wrong.
     @discardableResult
     public func ban(
-        user: String, group: String, for duration: TimeInterval, deleteMessages: TimeInterval = 0
+        user: String, group: String, for duration: TimeInterval, deleteMessages: TimeInterval = 0, reason: String = ""
     ) async throws -> Fence {
         let durationMs = try milliseconds(duration, of: "for")
         let deleteMs = try milliseconds(deleteMessages, of: "deleteMessages")
         let terms = BanTerms(untilMs: nil, durationMs: durationMs, deleteMessagesMs: deleteMs)
-        return try await Fence(submit(.ban(user: user, terms: terms), group))
+        return try await Fence(submit(.ban(user: user, terms: terms, reason: reason), group))
     }
 
     /// Lifts a ban, without making the user a member again. Needs the permission `kick`.
@@ -47,8 +47,13 @@ extension Client {
     }
 
     /// Lists up to `limit` open reports of a group, oldest first; with 0, all. Needs the permission `delete_messages`.
-    public func reports(group: String, limit: UInt32 = 0) async throws -> [ReportedMessage] {
-        let reply = try await submit(.readReports(limit: limit), group)
+    ///
+    /// It lists only reports with one of `reasons` unless that is empty, and only of `sender`'s messages if given.
+    public func reports(
+        group: String, limit: UInt32 = 0, reasons: [ReportReason] = [], sender: String? = nil
+    ) async throws -> [ReportedMessage] {
+        let names = reasons.map(\.rawValue)
+        let reply = try await submit(.readReports(limit: limit, reasons: names, sender: sender), group)
         guard case .foundReports(let reports) = reply else { throw ThrongError.unexpected }
         return reports.map(ReportedMessage.init)
     }

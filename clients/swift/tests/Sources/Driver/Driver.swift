@@ -138,8 +138,8 @@ final class Driver {
             let rights = try await client.rights(group: group)
             let muted = rights.mutedUntil != nil
             return ["permissions": rights.permissions, "roles": rights.roles, "muted": muted] as Object
-        case "kick": try await client.kick(user: a.user, group: group)
-        case "mute": try await client.mute(user: a.user, group: group, for: a.required("seconds"))
+        case "kick": try await client.kick(user: a.user, group: group, reason: a.note)
+        case "mute": try await client.mute(user: a.user, group: group, for: a.required("seconds"), reason: a.note)
         case "unmute": try await client.unmute(user: a.user, group: group)
         case "signal":
             try await client.signal(
@@ -181,15 +181,19 @@ final class Driver {
         case "ban":
             let period: TimeInterval = a["delete_messages"] ?? 0
             if let seconds: TimeInterval = a["seconds"] {
-                try await client.ban(user: a.user, group: group, for: seconds, deleteMessages: period)
+                try await client.ban(user: a.user, group: group, for: seconds, deleteMessages: period, reason: a.note)
             } else {
-                try await client.ban(user: a.user, group: group, until: a.date("until_ms"), deleteMessages: period)
+                try await client.ban(
+                    user: a.user, group: group, until: a.date("until_ms"), deleteMessages: period, reason: a.note)
             }
         case "allowed_reactions": return try await client.allowedReactions(group: group)
         case "unban": try await client.unban(user: a.user, group: group)
         case "bans": return try await client.bans(group: group, limit: a.limit).map(json)
         case "report": try await client.report(a.place("target"), group: group, channel: a.channel, reason: a.reason)
-        case "reports": return try await client.reports(group: group, limit: a.limit).map(json)
+        case "reports":
+            let reasons = (a["reasons"] as [String]? ?? []).compactMap(ReportReason.init(rawValue:))
+            let reports = try await client.reports(group: group, limit: a.limit, reasons: reasons, sender: a["sender"])
+            return reports.map { json($0) }
         case "close_report": try await client.closeReport(a.place("target"), group: group, channel: a.channel)
         default: return try await inChannel(op, a, group, a.channel)
         }
@@ -346,6 +350,10 @@ final class Driver {
         let task = Task<Void, any Error> {
             defer { recorder.finish() }
             if let text: String = a["file"], let id = UInt64(text) {
+                if a["reported"] ?? false {
+                    return try await client.downloadReported(
+                        id, of: a.place("target"), group: group, channel: channel, to: url, progress: progress)
+                }
                 return try await client.download(
                     id, of: a.place("target"), group: group, channel: channel, to: url, progress: progress)
             }

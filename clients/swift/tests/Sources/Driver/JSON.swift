@@ -27,6 +27,7 @@ struct Arguments {
     var user: String { required("user") }
     var text: String { required("text") }
     var reaction: String { required("reaction") }
+    var note: String { self["reason"] ?? "" }
     var limit: UInt32 { self["limit"] ?? 0 }
     var url: URL? { (self["path"] as String?).map { URL(fileURLWithPath: $0) } }
     var messageID: UInt64 { UInt64(required("id") as String) ?? 0 }
@@ -98,12 +99,20 @@ func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": head
 
 func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }
 
-func json(_ ban: BannedUser) -> Object { ["user": ban.user, "until_ms": ban.until.map(milliseconds)] }
+func json(_ ban: BannedUser) -> Object {
+    let until = ban.until.map(milliseconds)
+    return ["user": ban.user, "until_ms": until, "by": ban.by, "reason": ban.reason, "locked": ban.isLocked]
+}
 
 func json(_ report: ReportedMessage) -> Object {
     let reasons: [String] = report.reasons.map(\.rawValue)
     let reported = milliseconds(report.reportedAt)
-    return ["channel": report.channel, "position": json(report.place), "reported_ms": reported, "reasons": reasons]
+    let texts: [String] = report.versions.map(\.text)
+    let files: [Object] = report.attachments.map { json($0) }
+    return [
+        "channel": report.channel, "position": json(report.place), "reported_ms": reported, "reasons": reasons,
+        "sender": report.sender, "texts": texts, "attachments": files,
+    ]
 }
 
 func json(_ profile: Profile) -> Object {

@@ -1,7 +1,7 @@
 //! Modifications, recalls, deletions and expansions (§5.2).
 use super::{
-    DELETE, EMPTY, HOUR_MS, MESSAGE, MODIFY, RECALL, Scene, expired_ms, mass_mentions, names, other_epoch,
-    pipeline, scene,
+    DELETE, EMPTY, EXPAND, HOUR_MS, MESSAGE, MODIFY, RECALL, Scene, expired_ms, mass_mentions, names,
+    other_epoch, pipeline, scene,
 };
 use crate::prelude::*;
 
@@ -23,6 +23,7 @@ pub fn cases(cases: &mut Cases) {
         "CH-5.2-M9" last_change_of_each_key_wins;
         "CH-5.2-M13" mass_mention_needs_the_permission;
         "CH-5.2-M13" mentions_are_kept_replaced_or_cleared;
+        "CH-5.2-M16" keys_of_the_app_are_protected;
     }
     let permissions = [
         (MODIFY, "modify_others"),
@@ -304,4 +305,35 @@ fn mentions_are_kept_replaced_or_cleared(t: &Scene) -> Check {
         )?;
     }
     Ok(())
+}
+
+fn keys_of_the_app_are_protected(t: &Scene) -> Check {
+    let (bob, channel) = (t.member("bob")?, &t.room.channel);
+    let own = bob.post(&t.room, "text")?.fields;
+    t.arrange(
+        "send_message",
+        json!({ "channel": channel, "text": "from the app" }),
+    )?;
+    let system = own.clone().with("seq", t.head()?);
+    for (ack, key, lock) in [
+        (&system, "link", false),
+        (&own, "open", false),
+        (&own, "locked", true),
+    ] {
+        let message = format!("{}-{}", ack.u64("epoch"), ack.u64("seq"));
+        t.arrange(
+            "expand_message",
+            json!({ "channel": channel, "message": message, "set": { key: "app" }, "lock": lock }),
+        )?;
+    }
+    t.denies(&bob, t.expand(&system, &["link"], "new"), "forbidden")?;
+    t.denies(
+        &bob,
+        t.room.change(EXPAND, &system).with("removed", ["link"]),
+        "forbidden",
+    )?;
+    t.rejects(t.expand(&own, &["locked"], "new"), "forbidden")?;
+    bob.accepted(THIS, t.expand(&system, &["other"], "new"))?;
+    bob.accepted(THIS, t.expand(&own, &["open"], "new"))?;
+    t.accepts(t.expand(&system, &["link"], "new")).map(drop)
 }

@@ -106,9 +106,22 @@ pub const FAULTS: &[Rewrite] = &[
         "every subscriber gets Audience",
         |frame, _| set(frame, "Subscribe", "audience", true),
     ),
+    Rewrite::fault("CH-5.2-M16/", "no key is protected", |frame, _| {
+        if frame.error() == Some("forbidden") {
+            *frame = frame!(Ack {
+                request: frame["request"]
+            });
+        }
+    }),
+    Rewrite::fault("RT-5.7-M6/", "changes count as messages", |frame, _| {
+        set(frame, "Page", "oldest", 4)
+    }),
+    Rewrite::fault("SY-6.4-M9/", "no run is skipped", |frame, _| {
+        set(frame, "History", "skip_removed", false)
+    }),
 ];
 
-pub(super) fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {
+pub fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {
     if frame.is(name) {
         frame.set(field, value);
     }

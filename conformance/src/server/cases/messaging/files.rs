@@ -6,6 +6,7 @@ use super::faults::{set, set_in_entries};
 use super::{EMPTY, RECALL, Scene};
 use crate::net::{block_until, tls};
 use crate::prelude::*;
+use crate::server::cases::reports::report;
 use crate::server::cases::user_state::list_client::ListClient;
 
 const CONTENT: &str = "<script>alert(1)</script>";
@@ -18,6 +19,7 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("FL-5.20-M4/", "no file is checked", |frame, _| set(frame, "Send", "attachments", EMPTY)),
     Rewrite::fault("FL-5.20-M5/", "entries lose their files", |frame, _| set_in_entries(frame, "attachments", EMPTY)),
     Rewrite::fault("FL-5.20-M6/", "no URL is issued", |frame, _| set(frame, "Files", "files", EMPTY)),
+    Rewrite::fault("RP-4.12-M9/", "a report has no files", |frame, _| set(frame, "ReadFiles", "reported", false)),
 ];
 
 pub fn cases(cases: &mut Cases) {
@@ -28,6 +30,7 @@ pub fn cases(cases: &mut Cases) {
         "FL-5.20-M5" attachments_last_until_the_recall;
         "FL-5.20-M6" urls_need_access_to_the_message;
         "FL-5.20-M7" only_listed_types_are_inline.also(&["FL-5.20-M8"]);
+        "RP-4.12-M9" report_keeps_the_files;
     }
 }
 
@@ -186,4 +189,18 @@ fn only_listed_types_are_inline(t: &Scene) -> Check {
         t.fields("FL-5.20-M8", &row["content"], preview)?;
     }
     Ok(())
+}
+
+fn report_keeps_the_files(t: &Scene) -> Check {
+    let (bob, carol) = (t.member("bob")?, t.member("carol")?);
+    let ack = bob.ok(send(t, &[&upload(t, &bob, t.room.at(prepare(OCTETS)))?]))?;
+    let request = || read_files(&ack).with("reported", true);
+    t.rejects(request(), "target_unknown")?;
+    carol.ok(report(&t.room, &ack))?;
+    bob.ok(t.room.change(RECALL, &ack))?;
+    t.promote(&bob, &["delete_messages"])?;
+    t.denies(&bob, request(), "forbidden")?;
+    t.denies(&carol, request(), "forbidden")?;
+    let got = http(t, &t.accepts(request())?["files.0"], None)?;
+    t.fields(THIS, &got, table! { status: 200, body: CONTENT })
 }

@@ -1,7 +1,7 @@
 //! `Sync` and `History` (§6.4). A page may be short, so it is compared with the near end of the expected range.
 use std::ops::RangeInclusive;
 
-use super::{DELETE, EMPTY, Scene, other_epoch};
+use super::{DELETE, EMPTY, Scene, other_epoch, pipeline};
 use crate::prelude::*;
 
 pub fn cases(cases: &mut Cases) {
@@ -17,6 +17,7 @@ pub fn cases(cases: &mut Cases) {
         "SY-6.4-M7" backward_page_by_ts;
         "SY-6.4-M8" sync_ignores_the_epoch;
         "SY-6.4-M8" sync_from_the_head_on_is_empty;
+        "SY-6.4-M9" removed_run_is_skipped;
     }
 }
 
@@ -168,4 +169,16 @@ fn sync_from_the_head_on_is_empty(t: &Scene) -> Check {
         )?;
     }
     Ok(())
+}
+
+fn removed_run_is_skipped(t: &Scene) -> Check {
+    let messages = t.fill(26)?;
+    let deletions = Vec::from_iter(messages[1..].iter().map(|ack| t.room.change(DELETE, ack)));
+    pipeline(&t.owner, &deletions)?;
+    let last = t.post()?.u64("seq");
+    let skipping = |request: Frame| request.with("limit", 5).with("skip_removed", true);
+    // Only the older end of the run has a placeholder.
+    page(t, skipping(before(last)), 1..=2)?;
+    page(t, skipping(frame!(History { anchor: 1 })), last..=last)?;
+    page(t, skipping(before(last + 1)), last - 4..=last)
 }

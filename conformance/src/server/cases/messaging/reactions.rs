@@ -49,6 +49,7 @@ pub fn cases(cases: &mut Cases) {
         "RE-5.16-M2" users_change_only_their_own;
         "RE-5.16-M3" needs_a_readable_message;
         "RE-5.16-M3" only_adding_needs_rights;
+        "RE-5.16-M3" react_or_expand_suffices;
         "RE-5.16-M3" group_restricts_the_set.also(&["RR-4.6-M3"]);
         "RE-5.16-M3" message_holds_50_reactions;
         "RE-5.16-M4" moderator_clears;
@@ -204,6 +205,16 @@ fn only_adding_needs_rights(t: &Scene) -> Check {
     t.archive()?;
     t.rejects(add, "channel_archived")?;
     t.rejects(remove, "channel_archived")
+}
+
+fn react_or_expand_suffices(t: &Scene) -> Check {
+    let (bob, message) = (t.member("bob")?, t.post()?);
+    t.revoke_defaults()?;
+    for (permission, reaction) in [("expand", LIKE), ("react", "🎉")] {
+        t.promote(&bob, &[permission])?;
+        bob.accepted(THIS, t.room.at(react(&message, reaction, ADD)))?;
+    }
+    t.denies(&bob, t.expand(&message, &["a"], "1"), "forbidden")
 }
 
 fn group_restricts_the_set(t: &Scene) -> Check {

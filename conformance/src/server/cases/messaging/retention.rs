@@ -1,8 +1,9 @@
 //! Retention (§5.7). These cases are slow, because a cluster removes entries in the background.
-use super::{EMPTY, Scene, chained, pipeline};
+use super::{DELETE, EMPTY, Scene, chained, pipeline};
 use crate::prelude::*;
 
 const RETAINED_BYTES: u64 = 1 << 20;
+const RETAINED_MESSAGES: usize = 1000;
 /// Leaves room below `RETAINED_BYTES`, so that later small messages remove nothing.
 const LARGE_BODY_BYTES: u64 = 120_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -14,6 +15,7 @@ pub fn cases(cases: &mut Cases) {
         "RT-5.7-M2" pages_begin_at_the_oldest_entry.slow();
         "RT-5.7-M3" repeat_of_a_removed_entry_is_recognised.slow();
         "RT-5.7-M4" stalled_subscriber_continues_at_the_oldest_entry.slow().only(flow_controlled);
+        "RT-5.7-M6" changes_do_not_count.slow();
         "SU-6.1-M1" removed_position_starts_at_the_oldest_entry.slow();
     }
 }
@@ -35,6 +37,10 @@ fn remove_through(t: &Scene, last: u64) -> Check<u64> {
         "set_retention",
         json!({ "channel": t.room.channel, "max_bytes": RETAINED_BYTES }),
     )?;
+    await_removal(t, last)
+}
+
+fn await_removal(t: &Scene, last: u64) -> Check<u64> {
     while Instant::now() < t.deadline {
         let oldest = t
             .ok(frame!(History {
@@ -118,6 +124,20 @@ fn repeat_of_a_removed_entry_is_recognised(t: &Scene) -> Check {
     t.repeats(&t.owner, send, &message)?;
     t.repeats(&t.owner, change, &changed)?;
     t.equal(THIS, "the head", t.head()?, head)
+}
+
+fn changes_do_not_count(t: &Scene) -> Check {
+    let last = t
+        .fill(RETAINED_MESSAGES + 1)?
+        .pop()
+        .ok_or("no message was sent")?;
+    t.ok(t.modify(&last, "new"))?;
+    t.ok(t.room.change(DELETE, &last))?;
+    t.arrange(
+        "set_retention",
+        json!({ "channel": t.room.channel, "max_entries": RETAINED_MESSAGES }),
+    )?;
+    t.equal(THIS, "the oldest entry", await_removal(t, 1)?, 2)
 }
 
 /// Asserts that deliveries reach the head, and omit only the entries that they report as removed.

@@ -208,6 +208,20 @@ async fn a_group_is_reviewed_in_time_beside_a_flooding_or_a_hanging_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_sender_cannot_fill_the_window_of_a_slow_hook() {
+    let nodes = &Nodes::new(1, 100, 900, QUEUES);
+    let flood = join_all((0..100).map(|number| nodes.send(number, "town", "bob")));
+    let other = async {
+        sleep(Duration::from_millis(10)).await;
+        let started = Instant::now();
+        nodes.send(100, "town", "ann").await;
+        started.elapsed()
+    };
+    let (_, waited) = join(flood, other).await;
+    assert!(waited <= TIMEOUT, "{waited:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_member_whose_calls_hang_does_not_stop_the_reviews_of_others() {
     let nodes = &Nodes::new(1, 4, 100, QUEUES);
     let flood = join_all((0..200).map(|number| async move {

@@ -36,7 +36,7 @@ pub(super) fn scrub(
     let mut change_state = before.clone();
     for key in touched.iter().filter(|key| !newer.contains(key)) {
         let stored = keys::extension(channel, change.target, key);
-        if let Some(ExtensionRecord { value }) = read(view, &stored)?
+        if let Some(ExtensionRecord { value, .. }) = read(view, &stored)?
             && (refers_to_user(key, name) || value == name)
         {
             effects.delete(stored);
@@ -74,7 +74,7 @@ pub(super) fn scrub_initial(
     let mut change_state = before.clone();
     let (from, to) = keys::extensions_after(channel, seq, "");
     for (stored, value) in view.scan(&from, &to, EXPANSION_KEYS_MAX)? {
-        let ExtensionRecord { value } = ExtensionRecord::decode(&stored, &value)?;
+        let ExtensionRecord { value, .. } = ExtensionRecord::decode(&stored, &value)?;
         let key = keys::extension_key(&stored).unwrap_or_default();
         if (has_word(key, name) || value == name) && !touched.iter().any(|other| other == key) {
             decrement_count(&mut change_state, key, &value);
@@ -94,7 +94,10 @@ fn decrement_count(change_state: &mut ChangeStateRecord, key: &str, value: &str)
 }
 
 /// The keys that an entry touched; none for other kinds, for a publication, and for a tombstone of retention.
-fn touched_keys(channel: ChannelNumber, entry: &EntryRecord) -> Result<Vec<String>, ApplyError> {
+pub(in crate::message) fn touched_keys(
+    channel: ChannelNumber,
+    entry: &EntryRecord,
+) -> Result<Vec<String>, ApplyError> {
     if entry.kind != EntryKind::Expand || entry.body.is_empty() || entry.publication().is_some() {
         return Ok(Vec::new());
     }
@@ -102,7 +105,7 @@ fn touched_keys(channel: ChannelNumber, entry: &EntryRecord) -> Result<Vec<Strin
 }
 
 /// The keys of a message that were touched after a log index: a new user of the same name may have set them.
-fn touched_since(
+pub(in crate::message) fn touched_since(
     view: &dyn View,
     channel: ChannelNumber,
     change_state: &ChangeStateRecord,

@@ -14,7 +14,7 @@ use throng_state::outbox::Delivery;
 
 use super::values;
 use crate::placement::{next_generation, placement, put_placement};
-use crate::support::{NOW, app, channel, group, role, user};
+use crate::support::{NOW, app, channel, group, note, role, user};
 
 /// The name of a command in the golden files. A new command needs a name here and a sample below.
 fn name(command: &Command) -> String {
@@ -75,6 +75,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::Recovery(step) => super::recovery::meta_name(step),
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::ClaimFiles => "claim files",
+        MetaCommand::Suspend { .. } => "suspend",
         MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::ChangeRateLimits { .. } => "change rate limits",
         MetaCommand::ChangeModeration { change, .. } => super::moderation::name(change),
@@ -119,6 +120,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetDelivery(_) => "set delivery",
         ManagementCommand::SetPresence { .. } => "set presence",
         ManagementCommand::Remove(_) => "remove",
+        ManagementCommand::AnnounceSuspension(_) => "announce suspension",
         ManagementCommand::Bans(command) => super::bans::name(command),
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
@@ -161,6 +163,9 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::OutboxAcked { .. } => "outbox acked",
         MessageCommand::Sweep { .. } => "sweep",
         MessageCommand::ScanMessages { .. } => "scan messages",
+        MessageCommand::QueueCleanup(_) => "queue cleanup",
+        MessageCommand::ScanApp { .. } => "scan app",
+        MessageCommand::ExpireEvidence { .. } => "expire evidence",
         MessageCommand::Purge => "purge",
         MessageCommand::TrimJournal { .. } => "trim journal",
         MessageCommand::Report(command) => super::reports::name(command),
@@ -185,6 +190,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Digest, backup, Command::Meta(MetaCommand::ClaimFiles)]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
     let commands = commands.chain(super::bans::commands());
+    let commands = commands.chain(super::suspensions::commands());
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
@@ -320,6 +326,7 @@ fn of_rights() -> [ManagementCommand; 9] {
             by,
             since: Some(3),
             proposed_ms: NOW,
+            note: note(),
         },
         ManagementCommand::Mute {
             app: app.clone(),
@@ -329,6 +336,7 @@ fn of_rights() -> [ManagementCommand; 9] {
             until_ms: NOW + 1,
             by,
             proposed_ms: NOW,
+            note: note(),
         },
         ManagementCommand::ArchiveChannel {
             app: app.clone(),
@@ -378,6 +386,7 @@ fn removal() -> ManagementCommand {
         members: vec![(user(5), UserNumber(5))],
         joined_after_ms: Some(NOW - 1),
         proposed_ms: NOW,
+        note: note(),
     })
 }
 
@@ -464,6 +473,8 @@ fn message() -> [MessageCommand; 10] {
             proposed_ms: NOW,
             target: values::position(),
             change,
+            note: Some(Box::new(note())),
+            lock: Some(true),
         })
     };
     [

@@ -27,6 +27,7 @@ fn name(delivery: &Delivery) -> &'static str {
         Delivery::Unquotes { .. } => "unquotes",
         Delivery::DeleteGroup { .. } => "delete group",
         Delivery::DeleteMessages(_) => "delete messages",
+        Delivery::DeleteMessagesBy(..) => "delete messages by",
         Delivery::Tokens(_) => "tokens",
         Delivery::Resync(resync) => super::recovery::resync_name(resync),
         Delivery::Roster(update) => super::capped::roster_name(&update.change),
@@ -35,7 +36,9 @@ fn name(delivery: &Delivery) -> &'static str {
 
 pub fn all() -> Vec<(&'static str, Delivery)> {
     let deliveries = about_rights().into_iter().chain(about_messages());
-    let deliveries = deliveries.chain([super::devices::delivery(), super::bans::delivery()]);
+    let deliveries = deliveries
+        .chain([super::devices::delivery()])
+        .chain(super::bans::deliveries());
     let deliveries = deliveries.chain(super::capped::deliveries());
     let deliveries = deliveries.chain(super::recovery::deliveries());
     deliveries.map(|delivery| (name(&delivery), delivery)).collect()

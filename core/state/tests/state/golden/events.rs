@@ -165,11 +165,13 @@ pub fn records() -> Vec<Sample> {
             channel: ChannelNumber(70_000),
             seq: Seq(300),
         }],
+        attribution: None,
     });
     vec![
         of(EventRecord {
             at_ms: NOW,
             references,
+            attribution: Some(Box::new(super::values::attribution())),
         }),
         ("EventRecord scrubbed".to_owned(), scrubbed),
         of(EventsTrimmedRecord {

@@ -19,6 +19,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     events: Some(true),
     read_receipts: Some(true),
     search: Some(true),
+    report_evidence_s: Some(Some(300)),
 };
 
 fn profile() -> UserProfileUpdate {

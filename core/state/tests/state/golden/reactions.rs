@@ -68,7 +68,11 @@ pub fn records() -> [Sample; 7] {
         by: Some((user(5), UserNumber(300))),
     })];
     let (inbox, at_ms) = (Some(ShardId(201)), NOW);
-    let (_, pin_event) = of(EventRecord { at_ms, references });
+    let (_, pin_event) = of(EventRecord {
+        at_ms,
+        references,
+        attribution: None,
+    });
     let (_, event) = of(EventRecord {
         at_ms: NOW,
         references: vec![EventReference::Reaction(ReactionReference {
@@ -80,6 +84,7 @@ pub fn records() -> [Sample; 7] {
             revision: 302,
             count: 301,
         })],
+        attribution: None,
     });
     [
         of(AnnotationsRecord {
@@ -96,7 +101,10 @@ pub fn records() -> [Sample; 7] {
             listed: Seq(305),
             pinned_ms: NOW,
         }),
-        of(ReactorRecord { user: user(5) }),
+        of(ReactorRecord {
+            user: user(5),
+            stamp: values::STAMP,
+        }),
         of(IndexRecord {}),
         ("EventRecord reaction".to_owned(), event),
         ("EventRecord pin".to_owned(), pin_event),

@@ -22,7 +22,9 @@ use throng_state::record::{
     RoleRecord, SumsRecord, TailRecord, TouchedKeys, UnreadBackfillRecord, UnreadMentionRecord,
     UpgradedRecord, UserGroupRecord, UserRecord,
 };
-use throng_state::record::{Backfill, ChannelMarkRecord, DeletedChannelsRecord, DraftCleanupRecord};
+use throng_state::record::{
+    Backfill, ChannelMarkRecord, DeletedChannelsRecord, DraftCleanupRecord, KeyOrigin, KeyProtection,
+};
 
 use super::values;
 use crate::support::{NOW, app, channel, group, role, user};
@@ -98,6 +100,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_messages());
     all.extend(of_fences());
     all.extend(super::bans::records());
+    all.extend(super::suspensions::records());
     all.push(super::capped::record());
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());
@@ -277,6 +280,7 @@ fn of_rights() -> Vec<Sample> {
             kicked: 13,
             muted: 12,
             muted_until: NOW,
+            muted_by: Some(Box::new(values::attribution())),
         }),
         of(RoleRecord {
             permissions: Permissions::EVERYONE,
@@ -325,6 +329,7 @@ fn of_logs() -> Vec<Sample> {
             gone: 2,
             changed: 301,
             spoken: Seq(299),
+            exempt_from: Seq(298),
         }),
         of(UnreadMentionRecord {
             sender_number: UserNumber(300),
@@ -352,6 +357,14 @@ fn of_logs() -> Vec<Sample> {
             lived_ms: 60_000_000,
         }),
     ]
+}
+
+fn extension(protection: KeyProtection) -> Sample {
+    let change = Seq(300);
+    of(ExtensionRecord {
+        value: "value".to_owned(),
+        origin: Some(KeyOrigin { change, protection }),
+    })
 }
 
 fn of_messages() -> Vec<Sample> {
@@ -400,13 +413,15 @@ fn of_messages() -> Vec<Sample> {
             audiences: vec![301],
             users: vec![302],
         },
+        edits: 304,
+        extension_changes: 305,
     };
     let named = |name: &str, (record, encode): Sample| -> Sample { (format!("{record} {name}"), encode) };
     let mut all = vec![
         of(BlockRecord { version: Seq(300) }),
-        of(ExtensionRecord {
-            value: "value".to_owned(),
-        }),
+        extension(KeyProtection::Open),
+        named("system", extension(KeyProtection::System)),
+        named("locked", extension(KeyProtection::Locked)),
         of(TouchedKeys {
             keys: vec!["key".to_owned()],
         }),

@@ -5,11 +5,14 @@ use throng_protocol::ids::{ChannelNumber, Seq, Ts, UserNumber};
 use throng_protocol::model::ReportReason;
 use throng_state::Command;
 use throng_state::command::{MessageCommand, ReportCommand};
-use throng_state::record::{EventRecord, EventReference, QueuedReportRecord, ReportRecord, ReportReference};
+use throng_state::record::{
+    EventRecord, EventReference, EvidenceRecord, QueuedReportRecord, ReportRecord, ReportReference,
+    VersionRef,
+};
 
 use super::records::{Sample, of};
 use super::values;
-use crate::support::{NOW, app, group, in_epoch, user};
+use crate::support::{NOW, app, group, in_epoch, note, user};
 
 pub fn name(command: &ReportCommand) -> &'static str {
     match command.change {
@@ -18,24 +21,33 @@ pub fn name(command: &ReportCommand) -> &'static str {
     }
 }
 
-pub fn commands() -> [Command; 2] {
-    [ReportChange::Add(ReportReason::Spam), ReportChange::Close].map(|change| {
+pub fn commands() -> [Command; 3] {
+    let [add, close] = [ReportChange::Add(ReportReason::Spam), ReportChange::Close].map(|change| {
         Command::Message(MessageCommand::Report(ReportCommand {
             channel: ChannelNumber(70_000),
             position: in_epoch(2, 300),
             claims: values::claims(),
             proposed_ms: NOW,
             change,
+            keeps_evidence: true,
+            note: note(),
         }))
-    })
+    });
+    let expire = MessageCommand::ExpireEvidence {
+        app: app(),
+        before_ms: NOW - 1,
+        proposed_ms: NOW,
+    };
+    [add, close, Command::Message(expire)]
 }
 
-pub fn records() -> [Sample; 3] {
+pub fn records() -> [Sample; 4] {
     let number = UserNumber(300);
     let reporter = |reason: &ReportReason| Reporter {
         user: user(5),
         number,
         reason: *reason,
+        stamp: values::STAMP,
     };
     let (_, event) = of(EventRecord {
         at_ms: NOW,
@@ -45,6 +57,7 @@ pub fn records() -> [Sample; 3] {
             by: Some((user(5), number)),
             reason: Some(ReportReason::Spam),
         })],
+        attribution: None,
     });
     [
         of(ReportRecord {
@@ -53,6 +66,20 @@ pub fn records() -> [Sample; 3] {
             ts: Ts::from_millis(NOW),
             reporters: ReportReason::ALL.iter().map(reporter).collect(),
             readers: Some(vec![number]),
+            sender: Some((user(2), UserNumber(2))),
+            has_unrecorded: true,
+            versions: vec![VersionRef {
+                ts: Ts::from_millis(NOW + 1),
+                reporter: number,
+                digest: [8; 16],
+                bytes: 5,
+            }],
+            content_type: "text".to_owned(),
+            attachments: crate::files::photo(2, 300).attachments().to_vec(),
+        }),
+        of(EvidenceRecord {
+            body: "hello".into(),
+            is_truncated: true,
         }),
         of(QueuedReportRecord {
             first_reporter: number,

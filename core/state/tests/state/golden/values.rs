@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::DeliverySettings;
+use throng_protocol::cluster::reports::Stamp;
+use throng_protocol::cluster::sanctions::Attribution;
 use throng_protocol::ids::{
     ChannelNumber, Epoch, NodeId, Position, PrincipalId, Seq, ShardId, UserGroupId, UserNumber,
 };
@@ -13,7 +15,7 @@ use throng_protocol::model::{
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
 use throng_state::command::ClusterKey;
 
-use crate::support::{app, channel, group, role, user};
+use crate::support::{NOW, app, channel, group, note, role, user};
 
 pub fn user_group() -> UserGroupId {
     UserGroupId::new("staff").expect("valid")
@@ -193,5 +195,17 @@ pub fn delivery() -> DeliverySettings {
     DeliverySettings {
         mode: Some(DeliveryMode::Complete),
         max_rate: Some(300),
+    }
+}
+
+pub const STAMP: Stamp = Stamp {
+    index: 301,
+    at_ms: NOW,
+};
+
+pub fn attribution() -> Attribution {
+    Attribution {
+        by: Some((user(2), UserNumber(2))),
+        note: note(),
     }
 }

@@ -141,6 +141,8 @@ pub fn changing(by: AppendMessage, target: Position, change: StoredChange) -> Ch
         proposed_ms: by.proposed_ms,
         target,
         change,
+        note: None,
+        lock: None,
     }
 }
 

@@ -151,7 +151,15 @@ impl ClientMachine {
     /// Removes another user from a group.
     pub fn kick(&mut self, now_ms: u64, group: GroupId, user: UserId) -> Result<OpId, CommandError> {
         let request = UNSENT;
-        self.call(now_ms, Kick { request, group, user })
+        self.call(
+            now_ms,
+            Kick {
+                request,
+                group,
+                user,
+                reason: String::new(),
+            },
+        )
     }
 
     /// Mutes a member until `until_ms`, in Unix milliseconds on the cluster's clock; 0 unmutes.
@@ -167,6 +175,7 @@ impl ClientMachine {
             group,
             user,
             until_ms,
+            reason: String::new(),
         };
         self.call(now_ms, mute)
     }

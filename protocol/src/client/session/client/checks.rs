@@ -2,15 +2,15 @@
 
 use super::CommandError;
 use crate::frames::message::{
-    Ban, KeepChannel, Request, Search, Send, SetNotifications, SetQuietHours, Signal,
+    Ban, KeepChannel, Kick, Mute, ReadReports, Request, Search, Send, SetNotifications, SetQuietHours, Signal,
 };
 use crate::model::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
     FRAME_BYTES_MAX, HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX,
     LIST_VERSION_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX,
-    ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REACTORS_LISTED_MAX, REPORTS_CURSOR_BYTES_MAX,
-    SEARCH_CURSOR_BYTES_MAX, SEARCH_FILTER_CHANNELS_MAX, SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX,
-    SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
+    ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REACTORS_LISTED_MAX, REPORTERS_MAX,
+    REPORTS_CURSOR_BYTES_MAX, SANCTION_REASON_BYTES_MAX, SEARCH_CURSOR_BYTES_MAX, SEARCH_FILTER_CHANNELS_MAX,
+    SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{
@@ -32,15 +32,14 @@ pub(super) fn validate(mut request: Request) -> Result<Request, CommandError> {
         Request::ReadMembers(read) if read.cursor.len() > MEMBERS_CURSOR_BYTES_MAX => {
             return Err(CommandError::Cursor(read.cursor.len()));
         }
-        Request::ReadReports(read) if read.cursor.len() > REPORTS_CURSOR_BYTES_MAX => {
-            return Err(CommandError::Cursor(read.cursor.len()));
-        }
+        Request::ReadReports(read) => check_report_query(read)?,
         Request::PrepareUpload(upload) => {
             check_upload(upload.id, upload.size, &upload.media_type)
                 .map_err(|(field, problem)| invalid(field, problem))?;
         }
         Request::Search(search) => check_search(search)?,
         Request::Ban(ban) => check_ban(ban)?,
+        Request::Kick(Kick { reason, .. }) | Request::Mute(Mute { reason, .. }) => check_reason(reason)?,
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
         Request::ReadReactors(read) => at_most("limit", read.limit as usize, REACTORS_LISTED_MAX)?,
         Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
@@ -120,9 +119,21 @@ fn check_notifications(set: &SetNotifications) -> Result<(), CommandError> {
     }
 }
 
+fn check_report_query(read: &ReadReports) -> Result<(), CommandError> {
+    if read.cursor.len() > REPORTS_CURSOR_BYTES_MAX {
+        return Err(CommandError::Cursor(read.cursor.len()));
+    }
+    at_most("reasons", read.reasons.len(), REPORTERS_MAX)
+}
+
 fn check_ban(ban: &Ban) -> Result<(), CommandError> {
     let (seconds, max) = (ban.delete_messages_s, DELETE_MESSAGES_S_MAX);
-    at_most("delete_messages_s", seconds as usize, max as usize)
+    at_most("delete_messages_s", seconds as usize, max as usize)?;
+    check_reason(&ban.reason)
+}
+
+fn check_reason(reason: &str) -> Result<(), CommandError> {
+    at_most("reason", reason.len(), SANCTION_REASON_BYTES_MAX)
 }
 
 fn at_most(field: &'static str, count: usize, max: usize) -> Result<(), CommandError> {

@@ -458,6 +458,7 @@ impl ClientMachine {
                     ts: Ts(0),
                     skip_publications: false,
                     skip_replies: false,
+                    skip_removed: false,
                 }
                 .into()
             }),

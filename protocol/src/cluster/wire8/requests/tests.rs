@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::cluster::sanctions::Note;
 use crate::cluster::*;
 use crate::model::ids::*;
 
@@ -156,6 +157,7 @@ fn requests() -> Vec<Request> {
             number,
             by: None,
             since: Some(6),
+            note: Note::default(),
         }
         .for_group(&app, &group),
         FenceRequest::Mute {
@@ -163,6 +165,7 @@ fn requests() -> Vec<Request> {
             number,
             until_ms: 1_000,
             by: Some(number),
+            note: Note::default(),
         }
         .for_group(&app, &group),
         Request::Meta(MetaRequest::AddApiKey {
@@ -209,6 +212,8 @@ fn requests() -> Vec<Request> {
             first_attempt_ms: 3,
             target: from,
             change: Change::Recall.into(),
+            lock: None,
+            note: Note::default(),
         })
         .to(shard),
         ChannelRequest::Changes {

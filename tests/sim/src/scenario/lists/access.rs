@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{FenceRequest, Reply};
 use throng_protocol::code::Code;
 
@@ -197,6 +198,7 @@ impl World {
                 group.requests().fence(FenceRequest::Remove {
                     members: vec![self.member(user)],
                     joined_after_ms: None,
+                    note: Note::default(),
                 })
             }
             Change::Member(group, user, is_member) => {

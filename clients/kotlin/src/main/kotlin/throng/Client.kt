@@ -9,7 +9,6 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import throng.ffi.Anchor
-import throng.ffi.BanTerms
 import throng.ffi.ChannelCommand
 import throng.ffi.Command
 import throng.ffi.GroupCommand
@@ -222,16 +221,13 @@ class Client private constructor(
     suspend fun kick(group: String, user: String): Unit = kick(group, user) {}
 
     /** Removes a user from a group. Calls [onPending] if that is not yet in effect in all channels. */
-    suspend fun kick(group: String, user: String, onPending: (Fence) -> Unit): Unit = moderate(group, GroupCommand.Kick(user), onPending)
+    suspend fun kick(group: String, user: String, onPending: (Fence) -> Unit): Unit = kick(group, user, "", onPending)
 
     /** Stops a user from sending for a time; [Duration.ZERO] unmutes. */
     suspend fun mute(group: String, user: String, time: Duration): Unit = mute(group, user, time) {}
 
     /** Stops a user from sending for a time. Calls [onPending] if that is not yet in effect in all channels. */
-    suspend fun mute(group: String, user: String, time: Duration, onPending: (Fence) -> Unit) {
-        val ms = time.millis("time")
-        moderate(group, if (ms == 0UL) GroupCommand.Unmute(user) else GroupCommand.Mute(user, ms), onPending)
-    }
+    suspend fun mute(group: String, user: String, time: Duration, onPending: (Fence) -> Unit): Unit = mute(group, user, time, "", onPending)
 
     /** Ends a user's mute. */
     suspend fun unmute(group: String, user: String): Unit = mute(group, user, Duration.ZERO)
@@ -245,14 +241,12 @@ class Client private constructor(
      * @param onPending called if the ban is not yet in effect in all channels
      */
     suspend fun ban(group: String, user: String, until: Instant? = null, deleteMessages: Duration = Duration.ZERO, onPending: (Fence) -> Unit = {}) {
-        val terms = BanTerms(until?.native(), null, deleteMessages.millis("deleteMessages"))
-        moderate(group, GroupCommand.Ban(user, terms), onPending)
+        ban(group, user, until, deleteMessages, "", onPending)
     }
 
     /** Bans a user for a time, even if the device's clock is wrong. */
     suspend fun ban(group: String, user: String, time: Duration, deleteMessages: Duration = Duration.ZERO, onPending: (Fence) -> Unit = {}) {
-        val terms = BanTerms(null, time.millis("time"), deleteMessages.millis("deleteMessages"))
-        moderate(group, GroupCommand.Ban(user, terms), onPending)
+        ban(group, user, time, deleteMessages, "", onPending)
     }
 
     /** Lifts a ban, without making the user a member again. Needs the permission `kick`. */
@@ -267,8 +261,7 @@ class Client private constructor(
         perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.Report(reason.name.lowercase())))
 
     /** Lists up to [limit] open reports of a group, oldest first; with 0, all. Needs the permission `delete_messages`. */
-    suspend fun reports(group: String, limit: Int = 0): List<ReportedMessage> =
-        (request(group, GroupCommand.ReadReports(limit.unsigned("limit"))) as Reply.FoundReports).reports.map { it.toApi() }
+    suspend fun reports(group: String, limit: Int = 0): List<ReportedMessage> = reports(group, limit, emptyList(), null)
 
     /** Closes the report of a message, and keeps the message. Needs the permission `delete_messages`. */
     suspend fun closeReport(group: String, channel: String, target: Position): Unit =
@@ -798,11 +791,6 @@ class Client private constructor(
 
     private suspend fun mentionPage(group: String, cursor: String, onlyNew: Boolean, limit: Int): MentionPage =
         (request(group, GroupCommand.ReadMentions(cursor, onlyNew, limit.unsigned("limit"))) as Reply.FoundMentions).page.toApi()
-
-    private suspend fun moderate(group: String, command: GroupCommand, onPending: (Fence) -> Unit) {
-        val fence = (request(group, command) as Reply.Fenced).fence
-        if (fence.pending.isNotEmpty()) onPending(Fence(fence.pending, fence.more.toInt()))
-    }
 
     private suspend fun subscription(allowSkip: Boolean, open: suspend (Subscriber) -> Unit): Subscription =
         Subscriber(native, allowSkip).use { subscriber ->

@@ -82,7 +82,16 @@ sealed class FileMethods : ThreadMethods() {
 
     /** Saves an attachment or a thumbnail. A failed or cancelled download leaves [file] as it was. */
     suspend fun download(group: String, channel: String, message: Position, id: Long, file: Path, progress: Progress = { _, _ -> }) {
-        val url = fileUrls(group, channel, message).urls[id] ?: throw ThrongException("the message has no such file", "target_unknown")
+        save(fileUrls(group, channel, message), id, file, progress)
+    }
+
+    /** Like [download], for a file of [reportFiles]. */
+    suspend fun downloadReported(group: String, channel: String, message: Position, id: Long, file: Path, progress: Progress = { _, _ -> }) {
+        save(reportFiles(group, channel, message), id, file, progress)
+    }
+
+    private suspend fun save(files: FileUrls, id: Long, file: Path, progress: Progress) {
+        val url = files.urls[id] ?: throw ThrongException("the message has no such file", "target_unknown")
         val partial = file.resolveSibling(".${UUID.randomUUID()}.part")
         withContext(Dispatchers.IO) {
             try {
@@ -108,8 +117,13 @@ sealed class FileMethods : ThreadMethods() {
     }
 
     /** Returns short-lived download URLs for a message's attachments and thumbnails. */
-    suspend fun fileUrls(group: String, channel: String, message: Position): FileUrls {
-        val reply = request(Command.OnMessage(group, channel, message.native("message"), MessageCommand.ReadFiles)) as Reply.FoundFiles
+    suspend fun fileUrls(group: String, channel: String, message: Position): FileUrls = readFiles(group, channel, message, false)
+
+    /** Returns URLs for the files that a message's open report keeps, even after a recall. Needs the permission `delete_messages`. */
+    suspend fun reportFiles(group: String, channel: String, message: Position): FileUrls = readFiles(group, channel, message, true)
+
+    private suspend fun readFiles(group: String, channel: String, message: Position, reported: Boolean): FileUrls {
+        val reply = request(Command.OnMessage(group, channel, message.native("message"), MessageCommand.ReadFiles(reported))) as Reply.FoundFiles
         return FileUrls(reply.urls.mapKeys { it.key.toLong() }, reply.expiresInMs.toLong())
     }
 }

@@ -6,7 +6,7 @@ import throng.ffi.SearchQuery
 import java.time.Instant
 
 /** The method that [Client] has for search. */
-sealed class SearchMethods : FileMethods() {
+sealed class SearchMethods : ModerationMethods() {
     /**
      * Finds the messages of a group or direct chat that match [text] and all filters, newest first. Either may be left out.
      *

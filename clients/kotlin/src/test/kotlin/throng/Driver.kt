@@ -142,8 +142,8 @@ private class Driver(
                 "groups" -> client.groups()
                 "group_channels" -> client.groupChannels(group)
                 "rights" -> client.rights(group)
-                "kick" -> client.kick(group, text("user"))
-                "mute" -> client.mute(group, text("user"), long("seconds").seconds)
+                "kick" -> client.kick(group, text("user"), string("reason"))
+                "mute" -> client.mute(group, text("user"), long("seconds").seconds, string("reason"))
                 "unmute" -> client.unmute(group, text("user"))
                 "signal" -> client.signal(group, optional("channel"), text, contentType, list("users"), flag("low_priority"))
                 "mentions" -> client.mentions(group, cursor)
@@ -206,7 +206,7 @@ private class Driver(
             "unban" -> client.unban(group, text("user"))
             "bans" -> client.bans(group, limit)
             "report" -> client.report(group, channel, place("target"), ReportReason.valueOf(text("reason").uppercase()))
-            "reports" -> client.reports(group, limit)
+            "reports" -> client.reports(group, limit, list("reasons").map { ReportReason.valueOf(it.uppercase()) }, optional("sender"))
             "close_report" -> client.closeReport(group, channel, place("target"))
             else -> reactions()
         }
@@ -244,8 +244,8 @@ private class Driver(
 
     private suspend fun Arguments.ban(user: String, deleteMessages: Duration) =
         when (optional("seconds")) {
-            null -> client.ban(group, user, time("until_ms"), deleteMessages)
-            else -> client.ban(group, user, long("seconds").seconds, deleteMessages)
+            null -> client.ban(group, user, time("until_ms"), deleteMessages, string("reason"))
+            else -> client.ban(group, user, long("seconds").seconds, deleteMessages, string("reason"))
         }
 
     private suspend fun Arguments.followInbox(name: Pair<String, String>) {
@@ -348,6 +348,7 @@ private class Driver(
             steps.addAll(listOf(done, total))
             if (flag("cancel")) scope.cancel()
         }
+        if (flag("reported")) return client.downloadReported(group, channel, place("target"), long("file"), path, progress)
         if (op == "download") return client.download(group, channel, place("target"), long("file"), path, progress)
         val file = client.upload(group, channel, path, text("media_type"), progress)
         client.send(group, channel, listOf(file.copy(width = long("width").toInt())), text)
@@ -455,8 +456,8 @@ private fun Any.plain(): Any =
         is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)
         is GroupChannel -> mapOf("channel" to channel, "private" to isPrivate, "archived" to isArchived, "default" to isDefault)
         is Rights -> mapOf("permissions" to permissions, "roles" to roles, "muted" to (mutedUntil != null))
-        is BannedUser -> mapOf("user" to user, "until_ms" to until?.toEpochMilli())
-        is ReportedMessage -> mapOf("channel" to channel, "position" to place, "reported_ms" to reportedAt.toEpochMilli(), "reasons" to reasons)
+        is BannedUser -> mapOf("user" to user, "until_ms" to until?.toEpochMilli(), "by" to by, "reason" to reason, "locked" to isLocked)
+        is ReportedMessage -> fields()
         is ReactorPage -> mapOf("users" to users, "next" to next, "count" to count)
         is MentionPage -> mapOf("mentions" to mentions, "next" to next, "more" to more)
         is Mention -> fields()
@@ -516,6 +517,10 @@ private fun PendingMessage.fields() =
     mapOf("id" to id.toULong().toString(), "group" to group, "channel" to channel, "text" to text, "attachments" to attachments) +
         mapOf("status" to status.javaClass.simpleName.lowercase(), "code" to (status as? SendStatus.Failed)?.error?.code) +
         mapOf("paths" to localPaths.values.map { it.toString() })
+
+private fun ReportedMessage.fields() =
+    mapOf("channel" to channel, "position" to place, "reported_ms" to reportedAt.toEpochMilli(), "reasons" to reasons) +
+        mapOf("sender" to sender, "texts" to versions.map { it.text }, "attachments" to attachments)
 
 private fun Mention.fields() =
     mapOf("channel" to channel, "position" to place, "sender" to sender) +

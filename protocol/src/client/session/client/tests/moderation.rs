@@ -1,8 +1,12 @@
 //! Bans, reports, and sends that a pre-send hook reviews.
 
 use super::*;
-use crate::frames::message::{Ban, CloseReport, Fenced, ReadReports, Report, ReportReason, UNSENT, Unban};
-use crate::model::limits::{DELETE_MESSAGES_S_MAX, REPORTS_CURSOR_BYTES_MAX};
+use crate::frames::message::{
+    Ban, CloseReport, Fenced, Kick, ReadReports, Report, ReportReason, UNSENT, Unban,
+};
+use crate::model::limits::{
+    DELETE_MESSAGES_S_MAX, REPORTERS_MAX, REPORTS_CURSOR_BYTES_MAX, SANCTION_REASON_BYTES_MAX,
+};
 
 fn ban(user: &str) -> Ban {
     Ban {
@@ -11,6 +15,7 @@ fn ban(user: &str) -> Ban {
         user: UserId::new(user).unwrap(),
         until_ms: 0,
         delete_messages_s: DELETE_MESSAGES_S_MAX,
+        reason: "r".repeat(SANCTION_REASON_BYTES_MAX),
     }
 }
 
@@ -108,16 +113,37 @@ fn closing_a_report_waits_for_the_report_of_the_same_message() {
 }
 
 #[test]
-fn a_long_deletion_period_or_report_cursor_is_refused_locally() {
+fn a_long_deletion_period_reason_filter_or_report_cursor_is_refused_locally() {
     let mut machine = machine();
     let mut long = ban("bob");
     long.delete_messages_s += 1;
+    assert!(matches!(machine.call(0, long), Err(CommandError::Count { .. })));
+    let mut long = ban("bob");
+    long.reason.push('r');
+    let Ban {
+        request,
+        user,
+        reason,
+        ..
+    } = long.clone();
+    let kick = Kick {
+        request,
+        group: group(),
+        user,
+        reason,
+    };
+    assert!(matches!(machine.call(0, kick), Err(CommandError::Count { .. })));
     assert!(matches!(machine.call(0, long), Err(CommandError::Count { .. })));
     let read = |bytes: usize| ReadReports {
         request: UNSENT,
         group: group(),
         cursor: "c".repeat(bytes),
+        reasons: vec![ReportReason::Spam; REPORTERS_MAX],
+        sender: None,
     };
+    let mut long = read(0);
+    long.reasons.push(ReportReason::Spam);
+    assert!(matches!(machine.call(0, long), Err(CommandError::Count { .. })));
     machine.call(0, read(REPORTS_CURSOR_BYTES_MAX)).unwrap();
     let refused = machine.call(0, read(REPORTS_CURSOR_BYTES_MAX + 1));
     assert!(matches!(refused, Err(CommandError::Cursor(_))));

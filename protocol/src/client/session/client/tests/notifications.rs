@@ -115,12 +115,14 @@ fn the_removal_of_a_device_does_not_overtake_its_registration() {
 }
 
 #[test]
-fn a_revoked_token_ends_the_session_permanently() {
-    let mut machine = machine();
-    open_current(&mut machine, 0);
-    events(&mut machine);
-    let revoked = error(0, Code::TokenInvalid);
-    feed(&mut machine, 1, revoked.clone());
-    let refused = ClientEvent::Disconnect(DisconnectReason::Refused(revoked));
-    assert_eq!(events(&mut machine), [refused]);
+fn a_revoked_token_or_a_suspension_ends_the_session_permanently() {
+    for code in [Code::TokenInvalid, Code::Suspended] {
+        let mut machine = machine();
+        open_current(&mut machine, 0);
+        events(&mut machine);
+        let revoked = error(0, code);
+        feed(&mut machine, 1, revoked.clone());
+        let refused = ClientEvent::Disconnect(DisconnectReason::Refused(revoked));
+        assert_eq!(events(&mut machine), [refused]);
+    }
 }
