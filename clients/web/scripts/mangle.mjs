@@ -11,12 +11,13 @@ const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:
  * Internal members of the main bundle that `internalMembers` misses, because they are in an interface or an exported class, or share their name
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
-const LISTED = `acknowledged addIndexed addOrDrop admit advance applyRows applyUpdate base begin big buildRowRequest callbacks calls channelId
-  complete confirmed connected convert deliver delivered dropIndexed dropRuns evict evicted fetch firstReceivedAt hasGap hasRemovals heading hold
-  hooks initialSubscriptions invalidate invalidRows isInTransit isLong isOriginal isReceiving isRestart isStopped keepAlive keepOnly latest limited
-  load loads lost mark markAlive onLiveEntries outgoingChanged pendingWelcome pipe probe processed queue received refetched release removes
-  requestedAt restored resume retain run setAudience settings slot stop subscriptions tearDown toCached transferMs transport truncateBefore typedAt
-  typingState unanswered unresponsive updateIndexes`.split(/\s+/);
+const LISTED = `acknowledged addDetached addIndexed addOrDrop admit advance applyRows applyUpdate base begin big buildRowRequest callbacks calls
+  channelId clientClosed closedByEdge complete confirmed connected convert deliver delivered dropIndexed dropRuns errorOfClose evict evicted fetch
+  firstReceivedAt follower handles hasGap hasRemovals headAtSubscribe heading hold holds hooks initialSubscriptions invalidate invalidRows
+  isInTransit isLong isOriginal isReceiving isRestart isStopped keepAlive keepOnly latest limited lists load loads lost mark markAlive onLiveEntries
+  outgoingChanged pendingWelcome pipe probe processed queue reactionState readAt readOwn received receiveFrame reconcile record refetch refetched
+  release removes requestedAt reread restored resume retain rootPosition run setAudience settings slot stateOf stop subscriptions tearDown toCached
+  transferMs transport truncateBefore typedAt typingState unanswered unresponsive updateIndexes`.split(/\s+/);
 const OTHER_ENTRY = /^(inbox|notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
 

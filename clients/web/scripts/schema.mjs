@@ -6,7 +6,10 @@ const TYPES = { b: 'boolean', y: 'number', h: 'number', i: 'number', l: 'bigint'
 /** A semicolon, and a line continuation that is not part of the string. */
 const SEPARATOR = ';\\\n';
 /** The last field of a table as it was released. Later ones are optional in its type, because programs may construct it. Decoding sets all. */
-const LAST_REQUIRED = { Entry: 'qualities', Rights: 'muted_until_ms', Send: 'silent', History: 'skip_publications' };
+const LAST_REQUIRED = {
+  ...{ Entry: 'qualities', Rights: 'muted_until_ms', Send: 'silent', History: 'skip_publications', Kick: 'user', Mute: 'until_ms', ReadFiles: 'seq' },
+  ...{ Ban: 'delete_messages_s', BannedUser: 'until_ms', ReadReports: 'cursor', ReportedMessage: 'reasons' },
+};
 
 /** The text of schema.ts. */
 export function made(path) {
@@ -38,7 +41,7 @@ export function made(path) {
       if (field === LAST_REQUIRED[name]) mark = '?';
       return { text: `${field}:${list}${code}`.replace(/^request:l$|:l$/, ''), type: declaration };
     });
-    const layout = [name, ...fields.map((field) => field.text)].join(',');
+    const layout = [requests.includes(name) ? `${name}?` : name, ...fields.map((field) => field.text)].join(',');
     if (kinds.has(name)) frames[kinds.get(name)] = layout;
     else nested.push(layout);
     types.push(
@@ -69,15 +72,12 @@ ${responses.join('\n')}
 export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
-/** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = '${requests.join(' ')}'.split(' ');
-
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};
 
 /**
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
- * their types. The default name is request, the default type ulong.
+ * their types. The default name is request, the default type ulong. A question mark follows the frames that a client sends with a request id.
  */
 export type Tables = [frames: string, nested: string];
 

@@ -7,7 +7,7 @@ import type { Client } from './client.ts';
 import { notify, stable } from './collections.ts';
 import { codeName, ThrongError } from './errors.ts';
 import { changes, expansion, SEQS_MAX } from './history.ts';
-import { type Body, type ChannelId, type Entry, entriesOf, isOnlyInThread, type Position } from './model.ts';
+import { type Body, type ChannelId, type Entry, entriesOf, isGone, isOnlyInThread, type Position } from './model.ts';
 import type { Original, OriginalsRequest } from './originals.ts';
 import type { SendOutcome } from './outbox.ts';
 import { Quotes } from './quotes.ts';
@@ -27,7 +27,7 @@ import { change, extension, type ModifyOptions, type SendOptions, type SendResul
 /** A client that has missed more entries restarts at the head (SPEC.md section 6.7). */
 const CATCH_UP_MAX = 300;
 const PAGE_SIZE = 60;
-/** The pages that one load reads to find a message. Only backward paging skips publications, and an older edge skips none. */
+/** The pages that one load reads to find a message with content. An older edge skips no runs. */
 const PAGES_MAX = 20;
 /** How often an expansion is read if its message changes meanwhile. */
 const EXPANSION_READS_MAX = 3;
@@ -316,7 +316,7 @@ export class Channel {
   private loadAcked(): void {
     for (const seq of this.acked.splice(0)) {
       if (seq > this.prev) this.acked.push(seq);
-      else void this.load(seq + 1, 'Before', PAGES_MAX, false);
+      else void this.load(seq + 1, 'Before', 1, false);
     }
   }
 
@@ -364,7 +364,7 @@ export class Channel {
    */
   async send(body: Body, options: SendOptions = {}): Promise<SendOutcome> {
     this.checkNames();
-    return abortable(options.signal, () => this.client.outbox.add(this.group, this.name, body, options));
+    return abortable(options.signal, () => this.client.outbox.add(this.channelId, body, options));
   }
 
   /** Sends a message like {@link Client.send}: a refusal rejects, and drops the message. */
@@ -474,9 +474,10 @@ export class Channel {
 
   private async saveToCache(): Promise<void> {
     const { group, name } = this;
-    // An inaccessible channel leaves the cache.
-    if (this.error && this.error.code !== 'closed') return retainCached(this.client.store, (...item) => item[0] !== group || item[1] !== name);
     const current = this.timeline.toCached(this.head);
+    // An inaccessible channel leaves the cache. So does one that ends in a run, which may have deleted the stored messages.
+    if ((this.error && this.error.code !== 'closed') || current?.messages.every(isGone))
+      return retainCached(this.client.store, (...item) => item[0] !== group || item[1] !== name);
     if (current) await saveCached(this.client.store, [group, name], { ...current, isAnnotated: !this.reactionState.lacksAnnotations });
   }
 
@@ -543,48 +544,56 @@ export class Channel {
     this.reactionState.applied(entriesOf(page), true);
   }
 
-  /** Loads a page, from 0 the newest, and then full ones until it finds a message: a page may hold only changes, such as publications. */
-  private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX, mayHide = true): Promise<void> {
-    const hides = (): boolean => mayHide && this.hidesReplies;
-    const isShown = (entry: Entry | undefined): boolean => entry !== undefined && !(hides() && isOnlyInThread(entry));
+  /** Loads a page, from 0 the newest, and then full ones until it finds a message with content: a page may hold only changes and placeholders. */
+  private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX, maySkip = true): Promise<void> {
+    const isShown = (entry: Entry | undefined): unknown => entry && !isGone(entry) && !(this.hidesReplies && isOnlyInThread(entry));
     for (let pages = 0, anchor = from; pages < pagesMax; pages += 1) {
-      const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE_SIZE, hides);
+      const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE_SIZE, maySkip);
       anchor = seqs.at(direction === 'Before' ? 0 : -1) ?? 0;
       if (!anchor || seqs.some((seq) => isShown(this.timeline.get(seq))) || (direction === 'After' && anchor >= this.head)) return;
     }
   }
 
   /** Returns the seqs that it has loaded. One page at a time, since the page in flight may cover the next request. */
-  private async loadPage(from: number, direction: Direction, limit: number, hides: () => boolean): Promise<number[]> {
+  private async loadPage(from: number, direction: Direction, limit: number, maySkip: boolean): Promise<number[]> {
     await this.loading?.catch(() => {});
     const next = direction === 'Before' ? from - 1 : from + 1;
     // An inaccessible channel refuses every request.
-    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isCovered(next))) return [];
+    if (from > 0 && (this.error || next < this.timeline.oldest || (maySkip ? this.timeline.isCovered(next) : this.timeline.isLoaded(next)))) return [];
     this.pages += 1;
     this.loading = (async () => {
       const isBackward = from > 0 && direction === 'Before';
-      const request = { ...this.channelId, anchor: from, direction, limit, skip_publications: isBackward, skip_replies: isBackward && hides() };
+      const skips = from > 0 && maySkip;
+      const request = {
+        ...this.channelId,
+        anchor: from,
+        direction,
+        limit,
+        skip_publications: isBackward,
+        skip_replies: skips && this.hidesReplies,
+        skip_removed: skips,
+      };
       const page = await this.removed.load(this.client.request('History', request, Number.POSITIVE_INFINITY));
       // A chat that shows replies may have opened meanwhile. For it, the skipped range stays a gap.
-      this.timeline.page(page, isBackward && (!request.skip_replies || hides()) ? from : 0);
+      this.timeline.page(page, !request.skip_replies || this.hidesReplies ? from : 0, !isBackward);
       this.hasSkippedReplies ||= request.skip_replies;
       this.head = Math.max(this.head, Number(page.head));
       // The user can read no earlier message.
       if (isBackward && !request.skip_replies && page.entries.length === 0) this.timeline.truncateBefore(from);
       this.delivered(entriesOf(page));
-      // A skip may have overtaken the page.
-      if (this.gaps.some((gap) => gap.skipped !== undefined)) void this.refresh();
+      // The page may lack changes that were skipped.
+      if (page.head < this.prev) void this.refresh();
       this.notifyAndSave();
       return page.entries.map(({ seq }) => Number(seq));
     })();
     try {
       return await this.loading;
     } catch (error) {
-      const cause = error as ThrongError;
       // Closing the client is not an error of the channel.
-      if (cause.code === 'closed') return [];
-      this.error = cause;
-      this.notifyAndSave();
+      if ((error as ThrongError).code !== 'closed') {
+        this.error = error as ThrongError;
+        this.notifyAndSave();
+      }
       return [];
     } finally {
       this.pages -= 1;

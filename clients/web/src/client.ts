@@ -246,13 +246,18 @@ export class Client {
   }
 
   /** Removes a member from a group. Requires the permission `kick`. */
-  async kick(group: string, user: string, options?: CallOptions): Promise<groups.Fence> {
-    return groups.fenceOf(await this.request('Kick', { group, user }, options));
+  async kick(group: string, user: string, options?: moderation.SanctionOptions): Promise<groups.Fence> {
+    return groups.fenceOf(await this.request('Kick', { group, user, reason: options?.reason }, { signal: options?.signal }));
   }
 
   /** Stops a member from sending until a time, or for a number of milliseconds by the edge's clock. Requires the permission `mute`. */
-  async mute(group: string, user: string, until: Date | number, options?: CallOptions): Promise<groups.Fence> {
-    const fields = () => ({ group, user, until_ms: Math.max(0, Math.round(until instanceof Date ? until.getTime() : this.now + until)) });
+  async mute(group: string, user: string, until: Date | number, options?: moderation.SanctionOptions): Promise<groups.Fence> {
+    const fields = () => ({
+      group,
+      user,
+      until_ms: Math.max(0, Math.round(until instanceof Date ? until.getTime() : this.now + until)),
+      reason: options?.reason,
+    });
     return groups.fenceOf(await this.requestInOrder(`${group}\n${user}\nmute`, 'Mute', fields, options));
   }
 
@@ -266,9 +271,9 @@ export class Client {
     return moderation.ban(this, group, user, options);
   }
 
-  /** Lifts a ban, if there is one. It does not make the user a member again. */
-  unban(group: string, user: string, options?: CallOptions): Promise<void> {
-    return moderation.unban(this, group, user, options);
+  /** Lifts a ban, if there is one. It does not make the user a member again. A locked ban is `forbidden` to lift or replace. */
+  async unban(group: string, user: string, options?: CallOptions): Promise<void> {
+    await this.requestInOrder(`${group}\n${user}\nban`, 'Unban', { group, user }, options);
   }
 
   /** Lists the bans of a group. Requires the permission `kick`. */
@@ -276,19 +281,24 @@ export class Client {
     return moderation.bans(this, group, options);
   }
 
-  /** Reports a message to the moderators. Reporting it again changes nothing. */
+  /** Reports a message to the moderators. Reporting it again only adds an edited body to the evidence. */
   report(group: string, channel: string, target: Position, reason: moderation.ReportReason, options?: CallOptions): Promise<void> {
-    return moderation.report(this, { group, channel }, target, reason, options);
+    return this.requestForMessage('Report', { group, channel, ...target, reason: moderation.reasonNumber(reason) }, options);
   }
 
-  /** Lists a group's open reports of messages that the user can read, oldest first. Requires the permission `delete_messages`. */
-  reports(group: string, options: moderation.ListOptions = {}): Promise<moderation.ReportedMessage[]> {
+  /** Lists a group's open reports of others' messages that the user can read, oldest first. Requires the permission `delete_messages`. */
+  reports(group: string, options: moderation.ReportOptions = {}): Promise<moderation.ReportedMessage[]> {
     return moderation.reports(this, group, options);
+  }
+
+  /** Like {@link fileUrls}, for the files of a report's evidence, also after a recall. Rejects with `target_unknown` if the message has no report. */
+  reportFiles(group: string, channel: string, target: Position, options?: CallOptions): Promise<files.FileUrls> {
+    return files.fileUrls(this, { group, channel }, target, options, true);
   }
 
   /** Closes the report of a message, if there is one, and keeps the message. Requires the permission `delete_messages`. */
   closeReport(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
-    return moderation.closeReport(this, { group, channel }, target, options);
+    return this.requestForMessage('CloseReport', { group, channel, ...target }, options);
   }
 
   // ---- direct chats and the inbox
@@ -453,13 +463,13 @@ export class Client {
   }
 
   /** Pins a message for all readers. Requires the permission `manage`, except in a direct chat. Calls for one message apply in call order. */
-  async pinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
-    await this.requestInOrder(`${keyOf({ group, channel })}\n${target.seq}`, 'PinMessage', { group, channel, ...target, pinned: true }, options);
+  pinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
+    return this.requestForMessage('PinMessage', { group, channel, ...target, pinned: true }, options);
   }
 
   /** Removes the pin of a message, if there is one. */
-  async unpinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
-    await this.requestInOrder(`${keyOf({ group, channel })}\n${target.seq}`, 'PinMessage', { group, channel, ...target }, options);
+  unpinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
+    return this.requestForMessage('PinMessage', { group, channel, ...target }, options);
   }
 
   /** Opens the live view of a thread. Close it when it leaves the screen. */
@@ -849,18 +859,18 @@ export class Client {
 
   /** Sends a request of the protocol and retries it until it is answered. A number as `options` replaces the deadline, in milliseconds. */
   request<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, options?: CallOptions | number): Promise<Responses[Name]> {
-    const [timeoutMs, signal] = typeof options === 'number' ? [options] : [REQUEST_TIMEOUT_MS, options?.signal];
-    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name, fields), timeoutMs, signal, backoffKey(name, fields)));
+    if (typeof options === 'number') return this.retry(name, fields, options);
+    return abortable(options?.signal, () => this.retry(name, fields, REQUEST_TIMEOUT_MS, options?.signal));
   }
 
   /** Like {@link request}, but unknown fields are ignored and the response is untyped. */
   ask<Response>(name: keyof Messages, fields: object, timeoutMs?: number): Promise<Response> {
-    return this.connection.retry(
-      (session) => this.attempt(session, name as keyof Responses, fields),
-      timeoutMs ?? REQUEST_TIMEOUT_MS,
-      undefined,
-      backoffKey(name, fields),
-    ) as Promise<Response>;
+    return this.retry(name as keyof Responses, fields, timeoutMs) as Promise<Response>;
+  }
+
+  /** Requests with the same name and group share the wait after `overloaded`. */
+  private retry<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, timeoutMs = REQUEST_TIMEOUT_MS, signal?: AbortSignal) {
+    return this.connection.retry((session) => this.attempt(session, name, fields), timeoutMs, signal, name + (fields as { group?: string })?.group);
   }
 
   /**
@@ -882,6 +892,15 @@ export class Client {
       return this.attempt(session, name, request);
     };
     return abortable(signal, () => this.queues.run(key, () => this.connection.retry(attempt, deadline - performance.now(), signal, key)));
+  }
+
+  /** Like `requestInOrder`, after the earlier requests for the same message. */
+  private async requestForMessage<Name extends keyof Responses>(
+    name: Name,
+    fields: Fields<Messages[Name]> & ChannelId & Position,
+    options?: CallOptions,
+  ): Promise<void> {
+    await this.requestInOrder(`${keyOf(fields)}\n${fields.seq}`, name, fields, options);
   }
 
   /**
@@ -1000,6 +1019,3 @@ export class Client {
 }
 
 guard(Client.prototype, CLIENT_THROWING, CLIENT_REJECTING);
-
-/** Requests with the same key share the wait after `overloaded`. */
-const backoffKey = (name: string, fields?: object): string => name + (fields as { group?: string })?.group;

@@ -15,7 +15,7 @@ const CODES = [
     'flooding',
     'not_supported',
   ],
-  ['token_invalid', 'token_expired', 'app_unknown'],
+  ['token_invalid', 'token_expired', 'app_unknown', 'suspended'],
   [
     'group_unknown',
     'channel_unknown',

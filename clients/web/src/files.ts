@@ -74,8 +74,8 @@ export async function prepareUpload(client: Client, channelId: ChannelId, id: bi
   return stored ? undefined : { url: httpOnly(url), headers: Object.fromEntries(headers.map(({ name, value }) => [name, value])), expiresInMs: expires_in_ms };
 }
 
-export async function fileUrls(client: Client, channelId: ChannelId, position: Position, options?: CallOptions): Promise<FileUrls> {
-  const { files, expires_in_ms } = await client.request('ReadFiles', { ...channelId, ...position }, options);
+export async function fileUrls(client: Client, channelId: ChannelId, position: Position, options?: CallOptions, reported?: boolean): Promise<FileUrls> {
+  const { files, expires_in_ms } = await client.request('ReadFiles', { ...channelId, ...position, reported }, options);
   return { urls: new Map(files.map(({ id, url }) => [id, httpOnly(url)])), expiresInMs: expires_in_ms };
 }
 

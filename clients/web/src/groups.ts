@@ -19,10 +19,11 @@ export interface GroupChannel {
   isDefault: boolean;
 }
 
-/** A permission in a group. A later server may add others. */
+/** A permission in a group. `expand` implies `react`, which is listed only if a role has it. A later server may add others. */
 export type Permission =
   | 'send'
   | 'expand'
+  | 'react'
   | 'create_channels'
   | 'mention_all'
   | 'modify_others'

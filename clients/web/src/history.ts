@@ -15,8 +15,13 @@ export interface PageOptions extends CallOptions {
 export type HistoryOptions = PageOptions & {
   /** If `before` is a sequence number: the page ends before the publications of reaction counts that directly precede it. An older edge ignores this. */
   skipPublications?: boolean | undefined;
-  /** With `skipPublications`: also skips the replies among them that are only in their threads. */
+  /** With `skipPublications` or `skipRemoved`: also skips the replies among them that are only in their threads. */
   skipReplies?: boolean | undefined;
+  /**
+   * From a sequence number other than 0: if the page would have only changes and recalled or deleted messages, it lies beyond that whole run.
+   * The skipped changes may affect messages that the caller holds; {@link Client.changes} reads those. An older edge ignores this.
+   */
+  skipRemoved?: boolean | undefined;
 } & ({ before?: number | Date | undefined; after?: undefined } | { after: number | Date; before?: undefined });
 
 /** Entries of a log, and the log's extent when they were read. */
@@ -58,10 +63,13 @@ export const pageOf = (page: Page): HistoryPage => ({
 });
 
 export async function history(client: Client, channelId: ChannelId, options: HistoryOptions): Promise<HistoryPage> {
-  const { before, after, limit, skipPublications, skipReplies, signal } = options;
+  const { before, after, limit, skipPublications, skipReplies, skipRemoved, signal } = options;
   const isAfter = after !== undefined;
   const point = after ?? before;
-  const anchor = point instanceof Date ? { ts: timestamp(point, isAfter) } : { anchor: point, skip_publications: skipPublications, skip_replies: skipReplies };
+  const anchor =
+    point instanceof Date
+      ? { ts: timestamp(point, isAfter) }
+      : { anchor: point, skip_publications: skipPublications, skip_replies: skipReplies, skip_removed: skipRemoved };
   return pageOf(await client.request('History', { ...channelId, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
 }
 

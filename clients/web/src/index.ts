@@ -33,7 +33,17 @@ export type { InboxOptions } from './inbox/stream.ts';
 export type { EffectiveLevel, Level, Rule } from './levels.ts';
 export { ChannelList, type ListedChannel } from './list.ts';
 export type { Annotations, Attachment, Body, Entry, Hole, Kind, Mentions, Position, Quote, ReactionCount, StoredEntry, ThreadSummary } from './model.ts';
-export type { BannedUser, BanOptions, ListOptions, ReportedMessage, ReportReason } from './moderation.ts';
+export type {
+  BannedUser,
+  BanOptions,
+  Evidence,
+  ListOptions,
+  ReportedMessage,
+  ReportedVersion,
+  ReportOptions,
+  ReportReason,
+  SanctionOptions,
+} from './moderation.ts';
 export { type Decision, decide, effectiveLevel, type Preferences, type Relevance, type Setting } from './notifications/decide.ts';
 export type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';
 export { type Day, type LocalTime, localTime, type QuietHours, type QuietHoursInput } from './notifications/quiet.ts';

@@ -157,6 +157,9 @@ export interface StoredEntry {
 export const isPublication = ({ kind, hole, expansion, removed }: StoredEntry): boolean =>
   kind === 'expansion' && hole === 'none' && expansion.size + removed.length === 0;
 
+/** Whether a message has lost its content for good. */
+export const isGone = (entry: StoredEntry): boolean => entry.hole !== 'none' && entry.hole !== 'no_permission';
+
 /** Whether a message stays out of the channel's view. A removed reply has lost its root, so that includes all uncounted placeholders. */
 export const isOnlyInThread = ({ uncounted, hole, annotations }: Entry): boolean => uncounted && (hole !== 'none' || annotations?.threadRoot !== undefined);
 
@@ -221,9 +224,12 @@ export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntr
 
 export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
 
-function attachmentOf({ id, name, media_type, size, width, height, duration_ms, thumbnail }: WireAttachment): Attachment {
-  const known = Object.entries({ width, height, durationMs: Number(duration_ms), thumbnail }).filter(([, value]) => value);
-  return { id, name, mediaType: media_type, size: Number(size), ...Object.fromEntries(known) };
+/** Omits the fields that have their defaults on the wire. */
+export const withoutDefaults = <T extends object>(fields: T): Partial<T> =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value)) as Partial<T>;
+
+export function attachmentOf({ id, name, media_type, size, width, height, duration_ms, thumbnail }: WireAttachment): Attachment {
+  return { id, name, mediaType: media_type, size: Number(size), ...withoutDefaults({ width, height, durationMs: Number(duration_ms), thumbnail }) };
 }
 
 function annotationsOf(wire: Required<WireEntry>): Annotations | undefined {

@@ -129,8 +129,8 @@ export class Outbox {
   }
 
   /** @internal Queues a message, and keeps it if it is refused. */
-  async add(group: string, channel: string, body: Body, options: SendOptions): Promise<SendOutcome> {
-    return this.enqueue(outgoing({ group, channel }, body, options));
+  async add(channelId: ChannelId, body: Body, options: SendOptions): Promise<SendOutcome> {
+    return this.enqueue(outgoing(channelId, body, options));
   }
 
   /** @internal Queues a message, and returns its key once it is in the store. */

@@ -48,7 +48,7 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
-  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadFiles|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile|Search)$/;
+  /^(History|Sync|Changes|Subscribe|Search|FindMembers|Read(Messages|Indexed|Files|Bans|Reports|Receipts|Expansion|List|Inbox|Members|Profiles|GroupProfile))$/;
 /** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
 const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
@@ -284,6 +284,8 @@ export class Session {
     if (name === 'Ping') return this.send('Pong', { nonce: fields.nonce });
     // A signal can overtake `Welcome` (SG-5.6-M8).
     if (name === 'Pong' || name === 'HelloOk' || (name === 'Signalled' && !this.welcome)) return;
+    // Also in response to a request, which must not count as refused: a pending message stays in the outbox.
+    if (name === 'Error' && codeName(fields.code) === 'suspended') return this.close(errorFromFrame(fields));
     if (name === 'Error' && fields.request === 0n) {
       this.closeError = fields;
       if (!this.welcome) this.close(errorFromFrame(fields));
@@ -304,7 +306,7 @@ export class Session {
   private errorOfClose(code: number, reason: string): ThrongError {
     if (this.closeError) return errorFromFrame(this.closeError);
     // After these codes a retry by the same client cannot succeed.
-    const isFatal = /^(version_unsupported|forbidden|token_invalid|app_unknown)$/.test(codeName(code));
+    const isFatal = /^(version_unsupported|forbidden|token_invalid|app_unknown|suspended)$/.test(codeName(code));
     return code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection was closed', true);
   }
 

@@ -34,7 +34,7 @@ import { WINDOW_MIN } from './timeline.ts';
 import { ATTACHMENTS_MAX, FILE_NAME_BYTES_MAX, isMediaType, isReaction, SEARCH_CURSOR_BYTES_MAX, SEARCH_HITS_MAX } from './wire/checks.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
-import { REQUESTS } from './wire/schema.ts';
+import { TABLES } from './wire/schema.ts';
 import type { EnqueueOptions, SendOptions } from './writes.ts';
 
 /** The methods that return a promise. A new one does not compile without a signature. */
@@ -44,6 +44,7 @@ const EPOCH_MAX = 2 ** 32 - 1;
 const MENTIONS_MAX = 100;
 const RECIPIENTS_MAX = 300;
 const KEYS_MAX = 20;
+const REASONS_MAX = 20;
 const KEY_BYTES_MAX = 32;
 const VALUE_BYTES_MAX = 4_096;
 const DELETE_MESSAGES_S_MAX = 86_400;
@@ -88,6 +89,7 @@ const ROW_KEYS: (keyof ListedChannel | keyof GroupChannel)[] = [
 const converted: Check = (value) => value;
 const [epoch, seq, seqOrZero] = [integer(1, EPOCH_MAX), integer(1), integer(0)];
 const contentType = text(64);
+const reason = text(512);
 const body = must('a string or a Uint8Array', (value) => isText(value) || isBytes(value));
 const reaction = identifier(VALUE_BYTES_MAX);
 
@@ -197,7 +199,7 @@ const modifyOptions = optionsWith({ mentions }, {}, [...SEND_KEYS, ...OUTGOING_K
 const limit = integer(0, SEQS_MAX);
 const pagingWith = (checks: Checks): Check =>
   withRule(optionsWith(checks), 'with before or after, not both', (value) => value?.before === undefined || value.after === undefined);
-const historyOptions = pagingWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag, skipReplies: flag });
+const historyOptions = pagingWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag, skipReplies: flag, skipRemoved: flag });
 const indexOptions = pagingWith({ before: seqOrZero, after: seqOrZero, limit });
 const mentionOptions = optionsWith({ cursor: text(16_384), limit: integer(0, 50) });
 const searchQuery = record({
@@ -209,7 +211,6 @@ const inboxOptions = optional((value, field) => {
   ensureKeys(field, value, ['from', 'signal'], ensure, ['limit']);
   return optionsWith({ from: converted })(value, field);
 });
-const listOptions = optionsWith({ limit: integer(0) });
 const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
 const start: Check = (value, field) => (typeof value === 'string' ? oneOf(['head', 'first', 'stored']) : orDate(position))(value, field);
 /** An empty name stands for none, as on the wire. */
@@ -248,7 +249,7 @@ const read: Check = (value, field) => {
   const checks = { group: name, channel: name, epoch: integer(0, EPOCH_MAX), seq: seqOrZero, generation: integer(0, EPOCH_MAX) };
   return { stored: value.stored, ...Object.fromEntries(Object.entries(checks).map(([key, check]) => [key, check(value[key], `${field}.${key}`)])) };
 };
-const request = must('the name of a request', (value) => REQUESTS.includes(value));
+const request = must('the name of a request', (value) => (TABLES[0].match(/\w+(?=\?)/g) as string[]).includes(value));
 const deadline = must('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
 
 /** Warns if a table, or one within it, has an unknown field. The encoder checks the types. */
@@ -329,14 +330,15 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestI
   groupChannels: { ...GROUP, options: readOptions },
   channelsOf: { ...GROUP, options: readOptions },
   rights: { ...GROUP, options: readOptions },
-  kick: { ...GROUP, ...USER },
-  mute: { ...GROUP, user: name, until, options },
+  kick: { ...GROUP, user: name, options: optionsWith({ reason }) },
+  mute: { ...GROUP, user: name, until, options: optionsWith({ reason }) },
   unmute: { ...GROUP, ...USER },
-  ban: { ...GROUP, user: name, options: optionsWith({ until, deleteMessagesSeconds: integer(0, DELETE_MESSAGES_S_MAX) }) },
+  ban: { ...GROUP, user: name, options: optionsWith({ reason, until, deleteMessagesSeconds: integer(0, DELETE_MESSAGES_S_MAX) }) },
   unban: { ...GROUP, ...USER },
-  bans: { ...GROUP, options: listOptions },
+  bans: { ...GROUP, options: optionsWith({ limit: integer(0) }) },
   report: { ...MESSAGE, reason: oneOf(REPORT_REASONS), options },
-  reports: { ...GROUP, options: listOptions },
+  reports: { ...GROUP, options: optionsWith({ limit: integer(0), reasons: array(oneOf(REPORT_REASONS), REASONS_MAX), sender: name }) },
+  reportFiles: { ...MESSAGE, options: readOptions },
   closeReport: { ...MESSAGE, options },
   openDirect: USER,
   block: USER,

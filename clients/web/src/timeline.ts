@@ -3,7 +3,7 @@
 import type { CachedMessages } from './cache.ts';
 import { stable } from './collections.ts';
 import type { VersionedExpansion } from './history.ts';
-import { DEFAULT_QUALITIES, derive, type Entry, entriesOf, isPublication, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
+import { DEFAULT_QUALITIES, derive, type Entry, entriesOf, isGone, isPublication, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
 import type { Skip } from './receiver.ts';
 import type { Page, Versions } from './wire/schema.ts';
 
@@ -34,7 +34,7 @@ const GAPS_MAX = 40;
 const EVICTION_MARGIN = 100;
 /** The smallest window that holds the messages that eviction retains. */
 export const WINDOW_MIN = 4 * EVICTION_MARGIN;
-/** The most runs of publications that are remembered. A forgotten one is a gap again. */
+/** The most skipped runs that are remembered. A forgotten one is a gap again. */
 const RUNS_MAX = 100;
 
 /** The messages of one channel. */
@@ -45,7 +45,7 @@ export class Timeline {
   private ranges: LoadedRange[] = [];
   /** The gaps as of the last skip. */
   private skips: Gap[] = [];
-  /** Disjoint ranges that hold only publications, and replies that no chat shows. They are not gaps, but their changes are unknown. */
+  /** Disjoint ranges of changes, removed messages, and replies that no chat shows. They are not gaps, but their changes are unknown. */
   private runs: Range[] = [];
   private bySeq = new Map<number, Entry>();
   /** Messages that an index has supplied. They get changes like any other, but are in `messages` only once their range is loaded. */
@@ -139,13 +139,14 @@ export class Timeline {
     return [...this.bySeq.values()].filter(test).sort((a, b) => a.seq - b.seq);
   }
 
-  /** @internal Applies a page of history. `anchor` is that of a request that skips publications. */
-  page(response: Page, anchor = 0): void {
+  /** @internal Applies a page of history. `anchor` is that of a request that skips runs. */
+  page(response: Page, anchor = 0, isForward = false): void {
     this.enterEpoch(response.epoch);
     const last = this.applyEntries(entriesOf(response)).at(-1);
     if (last) this.addRange({ from: Number(response.prev) + 1, to: last.seq, since: Number(response.head) });
-    const run = { from: (last?.seq ?? 0) + 1, to: Math.min(anchor - 1, Number(response.head)) };
-    if (run.from <= run.to) this.runs = [...this.runs.filter((range) => !overlap(range, run)), run].slice(-RUNS_MAX);
+    const [after, to] = isForward ? [anchor, Number(response.prev)] : [last?.seq ?? 0, anchor - 1];
+    const run = { from: after + 1, to: Math.min(to, Number(response.head)) };
+    if (anchor && run.from <= run.to) this.runs = [...this.runs.filter((range) => !overlap(range, run)), run].slice(-RUNS_MAX);
     this.truncateBefore(Number(response.oldest));
   }
 
@@ -208,12 +209,12 @@ export class Timeline {
     return this.ranges.some((range) => range.from <= seq && seq <= range.to);
   }
 
-  /** Whether an entry needs no loading: it is loaded, or lies in a known run of publications. */
+  /** Whether an entry needs no loading: it is loaded, or lies in a known run of changes and removed messages. */
   isCovered(seq: number): boolean {
     return this.isLoaded(seq) || this.runs.some((range) => range.from <= seq && seq <= range.to);
   }
 
-  /** The unloaded ranges of a log that ends at `head`, without the known runs of publications. */
+  /** The unloaded ranges of a log that ends at `head`, without the known runs of changes and removed messages. */
   gaps(head: number): Gap[] {
     const gaps: Gap[] = [];
     const add = (from: number, to: number): void => {
@@ -257,8 +258,8 @@ export class Timeline {
     const messages = all.slice(-CACHED_MAX);
     while (messages.reduce((size, entry) => size + entry.body.length, 0) > CACHED_BYTES_MAX) messages.shift();
     const [first] = messages;
-    if (!first || messages.some((entry) => this.pendingChanges.get(entry.seq)?.size)) return undefined;
-    return { epoch: this.epoch, oldest: this.oldest, from: first === all[0] ? last.from : first.seq, to: last.to, messages: messages.map(storedOf) };
+    if (messages.some((entry) => this.pendingChanges.get(entry.seq)?.size)) return undefined;
+    return { epoch: this.epoch, oldest: this.oldest, from: first && first !== all[0] ? first.seq : last.from, to: last.to, messages: messages.map(storedOf) };
   }
 
   /** @internal Restores persisted messages. */
@@ -371,8 +372,6 @@ export class Timeline {
 
 /** The number of entries that two ranges share. */
 const overlap = (a: Range, b: Range): number => Math.max(0, Math.min(a.to, b.to) - Math.max(a.from, b.from) + 1);
-
-const isGone = (entry: Entry): boolean => entry.hole !== 'none' && entry.hole !== 'no_permission';
 
 /** Applies a change to a copy of a message (SPEC.md section 5.2). */
 function changed(message: StoredEntry, change: Entry): StoredEntry {

@@ -48,7 +48,8 @@ async function furnish(name: string, longest: string): Promise<Group> {
   await Promise.all([
     api('PUT', `../users/${name}/devices/${longest}`, { provider: 'apns', token: name }),
     group.api('PATCH', `channels/${longest}/profile`, { topic: longest }),
-    group.api('POST', `channels/general/messages/${first}/expansion`, { by: name, set: { [`👍/${name}`]: '', '🎉/Bob Miller': '' } }),
+    group.api('PUT', `channels/general/messages/${first}/reactions/👍/users/${name}`),
+    group.api('PUT', `channels/general/messages/${first}/reactions/🎉/users/Bob Miller`),
     group.api('POST', `channels/general/messages/${first}/report`, { by: longest, reason: 'spam' }),
     group.api('PUT', `bans/${longest.replace('W', 'M')}`, { seconds: 3_600 }),
     group.say('general', longest, `@${name} مرحبا`, { mentions, quote: { place: first } }),

@@ -323,13 +323,11 @@ for (const width of WIDTHS) {
       await bob.click('.chip[aria-pressed=true]');
       await ann.sees('.chip', '🥑 1');
     });
-    await context.test('a reaction that is stored as a key is merged, and its user can remove it; an edit by the back end is marked', async () => {
-      await group.api('POST', `channels/general/messages/${ok}/expansion`, { by: bobName, set: { [reactionKey('🥑', bobName)]: '' } });
-      await ann.sees('.chip', '🥑 2');
-      await bob.click('.chip[aria-pressed=true]');
-      await ann.sees('.chip', '🥑 1');
+    await context.test('an extension key is not shown as a reaction; an edit by the back end is marked', async () => {
+      await group.api('POST', `channels/general/messages/${ok}/expansion`, { by: bobName, set: { [reactionKey('🤡', name)]: '' } });
       await group.api('PUT', `channels/general/messages/${ok}`, { by: bobName, text: 'ok' });
       await ann.sees(at(ok), 'ok(edited)');
+      assert.equal(await ann.page.$eval('.reactions', (chips) => chips.textContent), '🥑 1');
     });
     await context.test('an edit shows no typing, and a message ends it', async () => {
       await act(bob, ok, 'Edit');
@@ -369,7 +367,8 @@ for (const width of WIDTHS) {
       await act(bob, spam, 'Reply');
       await act(ann, spam, 'Delete');
       await ann.press('Delete');
-      await bob.sees(at(spam), 'This message was deleted.');
+      // With the message between them hidden, both deleted ones share a row.
+      await bob.sees(at(spam), 'Several messages were deleted.');
       await bob.sees('.about', 'Deleted message');
       await ann.sees(at(mine), 'mine');
     });

@@ -83,7 +83,7 @@ for (const width of WIDTHS) {
       await bob.until('the picture', () => document.querySelector<HTMLImageElement>('.item:last-child .picture img')?.naturalWidth);
       await say('after the picture');
       await shows(bob, head);
-      await group.api('POST', `channels/general/messages/1-${head}/expansion`, { by: ann, set: { [`👍/${ann}`]: '1' } });
+      await group.api('PUT', `channels/general/messages/1-${head}/reactions/👍/users/${ann}`);
       await bob.sees('.reactions', '👍');
       assert.equal((await viewOf(bob)).last, head);
       await bob.page.focus('textarea');

@@ -1,4 +1,4 @@
-// The web app's rules for Markdown, mentions, emoji, search matches and file sizes, which need no browser.
+// The web app's rules for Markdown, mentions, emoji, search matches, file sizes and videos, which need no browser.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -6,6 +6,7 @@ import { type Emoji, searchEmoji, withEmoji } from '../page/src/content/emoji.ts
 import { parse, plainOf } from '../page/src/content/markdown.ts';
 import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
 import { asTyped, matchesIn, patternsOf } from '../page/src/content/terms.ts';
+import { cleanVideo } from '../page/src/content/video.ts';
 import { fileSizeOf } from '../page/src/format.ts';
 
 /** The tokens as text, with elements in braces. */
@@ -19,6 +20,8 @@ function outline(source: string): string | undefined {
 test('Markdown becomes elements', () => {
   const cases = {
     '**a** *b* _c_ ~~d~~ `*e*` ***f***': '{strong a} {em b} {em c} {s d} {code *e*} {em {strong f}}',
+    '**Note:** __a b__ **@ann** *`c`* _**d**_': '{strong Note:} {strong a b} {strong @ann} {em {code c}} {em {strong d}}',
+    '```*\n* a\n```': '{code * a\n}',
     '```\n<b>\n```': '{code <b>\n}',
     '> quoted\nmy answer': '{blockquote quoted}my answer',
     '- a\n- b\nafter': '{ul {li a}{li b}}after',
@@ -33,8 +36,8 @@ test('Markdown becomes elements', () => {
 
 test('Chinese and Japanese text needs no spaces around marks, links and mentions', () => {
   const cases = {
-    '这是**「重点」**内容，*注意。*次は~~（削除）~~です': '这是{strong 「重点」}内容，{em 注意。}次は{s （削除）}です',
-    'iPhone**很好**，用`a`吧': 'iPhone{strong 很好}，用{code a}吧',
+    '这是__「重点」__内容，_注意_。次は~~（削除）~~です': '这是{strong 「重点」}内容，{em 注意}。次は{s （削除）}です',
+    'iPhone__很好__，用`a`吧': 'iPhone{strong 很好}，用{code a}吧',
     '请看https://a.test/x，谢谢': '请看{a https://a.test/x}，谢谢',
     'https://a.testを見て（https://a.test/1と）': '{a https://a.test}を見て（{a https://a.test/1}と）',
     '请看www.example.com了解': '请看{a www.example.com}了解',
@@ -46,7 +49,7 @@ test('Chinese and Japanese text needs no spaces around marks, links and mentions
 
 test('text that is not meant as markup stays as it was typed', () => {
   const texts = [
-    ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name __init__.py 2*3*4 main.rs src/*/lib/*`.split(' '),
+    ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name 文件_名_称 __init__.py 2*3*4 main.rs src/*/lib/*`.split(' '),
     ...['2 * 3 * 4', '&amp; &#65;', '<img src=x onerror=alert(1)>', '# 1', 'a\\\nb', '    if a:\n        b  \nc'],
     ...['[a](javascript:alert(1))', '[a](data:text/html,b)', '<javascript:alert(1)>', '[a](https://)', '[a]: b'],
   ];
@@ -56,8 +59,17 @@ test('text that is not meant as markup stays as it was typed', () => {
 });
 
 test('the asterisks of masked words are shown', () => {
-  for (const text of ['***', '**** it', '"***" or "***"', '(****) and (*****)', '你****的，他****的']) assert.equal(outline(text), text);
-  assert.equal(outline('***No!*** *a **** b*'), '{em {strong No!}} {em a **** b}');
+  const sentences = ['# it #', 'a # b #', '#', '# #\n# a', '"#" or "#"', '(#) and (#)', "#'s and #'s", '#-hole, kick-#', '#,a,#', 'f# and s#'];
+  const unspaced = ['只有#才会相信#的话', '#才会相信#', '#Tom和Jerry#', '你 #OK# 吗', '# 你', '#야 너는#', 'คน#มาก#นะ'];
+  for (const sentence of [...sentences, ...unspaced]) {
+    for (const length of [1, 2, 3, 4, 5]) {
+      const text = sentence.replaceAll('#', '*'.repeat(length));
+      assert.deepEqual([outline(text), plainOf(text)], [text, text.replace('\n', ' ')]);
+    }
+  }
+  assert.equal(outline('***No!*** *a **** b* **a "**" b**'), '{em {strong No!}} {em a **** b} {strong a "**" b}');
+  assert.equal(outline('__你**的__'), '{strong 你**的}');
+  assert.equal(outline('> * a\n- * b'), '{blockquote * a}{ul {li * b}}');
 });
 
 test('bare markers and texts beyond the limits are not parsed', () => {
@@ -134,4 +146,36 @@ test('matches are found as the cluster finds them', () => {
 
 test('a file size has a unit that fits any number', () => {
   assert.deepEqual([1, 1_024].map(fileSizeOf), ['1 B', '1 KB']);
+});
+
+test('a video loses its location in place, or is flagged', async () => {
+  const box = (type: string, ...parts: string[]): string => {
+    const size = Buffer.alloc(4);
+    size.writeUInt32BE(8 + parts.join('').length);
+    return [size.toString('latin1'), type, ...parts].join('');
+  };
+  const clean = async (file: string): Promise<[string, boolean]> => {
+    const { blob, mayHaveLocation } = await cleanVideo(new Blob([Buffer.from(file, 'latin1')]));
+    return [Buffer.from(await blob.arrayBuffer()).toString('latin1'), mayHaveLocation];
+  };
+  const spot = '+12.3456+065.4321/';
+  const padding = (_type: string, ...parts: string[]): string => box('free', '\0'.repeat(parts.join('').length));
+  const movie = (metadata: typeof box, handler = 'vide'): string => {
+    const track = box('trak', box('mdia', box('hdlr', '\0'.repeat(8), handler)), metadata('udta', box('loci', spot)));
+    const header = box('moov', track, metadata('udta', box('©xyz', spot)), metadata('meta', box('ilst', spot)));
+    // Media data with a size of 64 bits, and more that extends to the end.
+    return [box('ftyp', 'isom'), `\0\0\0\x01mdat${'\0'.repeat(7)}\x14udta`, header, metadata('uuid', spot), metadata('free', spot), '\0\0\0\0mdatmeta'].join(
+      '',
+    );
+  };
+  assert.deepEqual(await clean(movie(box)), [movie(padding), false]);
+  assert.deepEqual(await clean(movie(box, 'meta')), [movie(padding, 'meta'), true]);
+  const doubtful = [
+    '\x1aE\xdf\xa3webm',
+    box('meta', spot),
+    box('moov', box('gps ', spot)),
+    box('moov', box('udta', spot)).slice(0, -1),
+    box('moov', '\0\0\0\x04udta'),
+  ];
+  for (const file of doubtful) assert.deepEqual(await clean(file), [file, true]);
 });

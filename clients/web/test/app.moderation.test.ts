@@ -55,8 +55,24 @@ test('moderation', async (context) => {
     await ann.press('Ban', '.report');
     await has(ann, 'select[name=deletion]');
     for (const name of ['duration', 'deletion']) await ann.page.select(`select[name=${name}]`, '3600');
+    await ann.page.type('dialog input[name=reason]', 'insults');
     await ann.press('Ban');
-    await Promise.all([ann.sees(at(rude), 'was deleted'), lacks(ann, 'dialog')]);
+    await Promise.all([ann.sees(at(rude), 'were deleted'), lacks(ann, 'dialog')]);
+    await lacks(ann, at(harmless));
+    assert.deepEqual(await textsOf(ann, at(rude)), ['Several messages were deleted.']);
+  });
+
+  await context.test('the queue shows what was reported after a recall, and has filters', async () => {
+    const [threat, advert] = [await group.say('general', eve, 'a **threat**'), await group.say('general', eve, 'an advert')];
+    await group.api('POST', `channels/general/messages/${threat}/report`, { by: creator, reason: 'violence' });
+    await group.api('POST', `channels/general/messages/${advert}/report`, { by: creator, reason: 'spam' });
+    await group.api('POST', `channels/general/messages/${threat}/recall`, { by: eve });
+    await ann.page.select('.panel select', 'spam');
+    await ann.sees('.report:only-of-type', 'an advert');
+    await ann.page.select('.panel select', 'violence');
+    await Promise.all([ann.sees('.report:only-of-type section', 'a **threat**'), ann.sees('.report', 'was deleted')]);
+    await ann.page.type('.panel input', member);
+    await lacks(ann, '.report');
     await ann.press('Close', '.panel');
   });
 
@@ -64,7 +80,9 @@ test('moderation', async (context) => {
     const join = (): Promise<void> => bob.press(`Join ${group.name}`);
     await join();
     await bob.sees('.toast', 'You are banned from this group until');
-    await choose(ann, 'Channel actions', 'Bans', `Unban ${member}`);
+    await choose(ann, 'Channel actions', 'Bans');
+    await ann.sees('dialog .details', `By ${creator}: insults`);
+    await ann.press(`Unban ${member}`);
     await ann.sees('dialog', 'No bans');
     await dismiss(ann);
     await choose(ann, 'Channel actions', 'Who can join');
@@ -95,5 +113,10 @@ test('moderation', async (context) => {
     assert.equal((await group.api<{ slow_mode: { seconds: number } }>('GET', 'channels/general/rate-limits')).slow_mode.seconds, 30);
     await choose(ann, 'Channel actions', 'Delete channel', 'Delete');
     await Promise.all([has(ann, '.at-home'), lacks(ann, rowOf('general', group.name))]);
+  });
+
+  await context.test('a suspended user is told so', async () => {
+    await api('PUT', `../users/${member}/suspension`, { seconds: 3_600 });
+    await bob.sees('.connection', 'Your account is suspended until');
   });
 });

@@ -19,7 +19,9 @@ const AT = { epoch: 1, seq: 1 };
 async function town(t: TestContext, statuses: number[], capabilities = [129, 131], store = memoryStore()) {
   const state = { object: undefined as Buffer | undefined, entry: message(1, ''), sent: [] as string[], refusal: 0 };
   const server = createServer(async (request, response) => {
-    const body = await buffer(request);
+    // A cancelled upload aborts its request.
+    const body = await buffer(request).catch(() => undefined);
+    if (!body) return;
     const status = statuses.shift() ?? 200;
     if (status === 200 && request.headers['if-none-match'] && request.headers['content-length']) state.object = body;
     response.writeHead(status, { 'content-length': DATA.length, location: '/1' });

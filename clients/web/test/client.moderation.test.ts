@@ -1,7 +1,9 @@
 // Bans, reports, and sends under word lists and a pre-send hook, against scripted edges.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { text } from '../src/index.ts';
+import { memoryStore, text } from '../src/index.ts';
+import { names } from '../src/wire/flat.ts';
+import type { Attachment } from '../src/wire/schema.ts';
 import { ANN, connect, edge, message, until } from './edge.ts';
 
 const LIMIT = { timeout: 10_000 };
@@ -55,6 +57,72 @@ test('a send under review keeps its key and its turn, and a rejected one fails o
   await Promise.all([rejected, client.send('town', 'a', 'good', { id: 2 })]);
   assert.deepEqual([attempts, await client.store.outgoing()], [['1 bad', '1 bad', '1 bad', '2 good'], []]);
 });
+
+test('sanctions carry a reason, and reports their sender, evidence and files', LIMIT, async (t) => {
+  const seen: unknown[] = [];
+  const warn = t.mock.method(console, 'warn');
+  const body = new TextEncoder().encode('buy');
+  const copy = {
+    versions: [{ reported_ms: 5n, body, truncated: true }],
+    content_type: 'ad',
+    attachments: [{ id: 3n, name: 'a', media_type: 'a/b', size: 2n } as Attachment],
+  };
+  edge(
+    ({ name, fields }, say) => {
+      if ((name === 'Kick' || name === 'Mute' || name === 'Ban') && seen.push(fields.reason)) say('Fenced', { request: fields.request });
+      if (name === 'ReadBans') say('Bans', { request: fields.request, bans: [{ user: 'eve', until_ms: 0n, by: 'ann', reason: 'ads', locked: true }] });
+      if (name === 'ReadFiles' && seen.push(fields.reported)) say('Files', { request: fields.request, files: [{ id: 3n, url: 'https://files/3' }] });
+      if (name !== 'ReadReports') return;
+      seen.push([...(fields.reasons ?? [])], fields.sender);
+      say('Reports', {
+        request: fields.request,
+        reports: [{ channel: 'a', epoch: 1, seq: 4n, reported_ms: 5n, reasons: Uint8Array.of(1), sender: 'eve', ...copy }],
+      });
+    },
+    [...CAPABILITIES, names.indexOf('ReadFiles')],
+  );
+  const client = connect();
+  t.after(() => client.close());
+  await client.kick('town', 'eve', { reason: 'one' });
+  await client.mute('town', 'eve', 1_000, { reason: 'two' });
+  await client.ban('town', 'eve', { reason: 'three' });
+  await assert.rejects(client.kick('town', 'eve', { reason: 'é'.repeat(257) }), { code: 'invalid_field' });
+  assert.deepEqual(await client.bans('town'), [{ user: 'eve', until: undefined, by: 'ann', reason: 'ads', locked: true }]);
+  const [report] = await client.reports('town', { reasons: ['spam', 'other'], sender: 'eve' });
+  const versions = [{ reportedAt: new Date(5), body, text: 'buy', truncated: true }];
+  assert.deepEqual(
+    [report?.sender, report?.evidence],
+    ['eve', { versions, contentType: 'ad', attachments: [{ id: 3n, name: 'a', mediaType: 'a/b', size: 2 }] }],
+  );
+  assert.equal((await client.reportFiles('town', 'a', { epoch: 1, seq: 4 })).urls.get(3n), 'https://files/3');
+  assert.deepEqual(seen, ['one', 'two', 'three', [1, 0], 'eve', true]);
+  assert.equal(warn.mock.callCount(), 0);
+});
+
+for (const refused of ['Authenticate', 'Send']) {
+  test(`a suspension at ${refused} closes the client, and a later one sends its outbox`, LIMIT, async (t) => {
+    const [store, why] = [memoryStore(), 'the user is suspended'];
+    let [isSuspended, logins] = [true, 0];
+    edge(({ name, fields }, say) => {
+      const request = 'request' in fields ? fields.request : 0n;
+      if (name === 'Authenticate') logins += 1;
+      if (name === refused && isSuspended) say('Error', { request, code: 203, class: 'Fatal', message: why });
+      else if (name === 'Send') say('Ack', { request, seq: 1 });
+      return name === refused && isSuspended;
+    });
+    const client = connect({ store });
+    await assert.rejects(client.send('town', 'a', 'hello'), { code: 'closed', message: why });
+    assert.deepEqual([client.state, logins], [{ is: 'closed', why, code: 'suspended' }, 1]);
+    assert.deepEqual(
+      (await store.outgoing()).map((pending) => pending.refused),
+      [undefined],
+    );
+    isSuspended = false;
+    const later = connect({ store });
+    t.after(() => later.close());
+    assert.deepEqual([await later.flush(5_000), await store.outgoing()], [0, []]);
+  });
+}
 
 for (const order of [
   ['Ack', 'Deliver'],

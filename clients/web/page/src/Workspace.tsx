@@ -6,7 +6,7 @@ import { syncDrafts } from './composer/drafts.ts';
 import { resumeSending } from './composer/sending.ts';
 import { Conversation } from './conversation/Conversation.tsx';
 import { delaysSends } from './conversation/Delay.tsx';
-import { rateLimitTextOf } from './errors.ts';
+import { endOf, rateLimitTextOf } from './errors.ts';
 import { Mentions } from './Mentions.tsx';
 import { useBadgeTitle, useDesktopNotifications } from './notifications/alerts.ts';
 import { deviceName, useDevice } from './notifications/device.ts';
@@ -89,7 +89,7 @@ function ConnectionStatus(): ReactElement {
     <div className="connection" role="status">
       {state.is === 'closed' && state.code !== 'closed' && (
         <p>
-          You are disconnected.
+          {state.code === 'suspended' ? `Your account is suspended${endOf(state.why)}.` : 'You are disconnected.'}
           <button type="button" className="link" onClick={() => location.reload()}>
             Reload
           </button>

@@ -24,6 +24,7 @@ const ERROR_TEXTS: Partial<Record<ErrorCode, string>> = {
   rate_limited: BUSY,
   reactions_full: 'This message has too many different reactions. Choose one of those.',
   retry_too_old: 'This message was not confirmed in time.',
+  suspended: 'Your account is suspended.',
   target_gone: 'This message was deleted.',
   target_unknown: 'This message no longer exists.',
   too_many_requests: BUSY,
@@ -95,9 +96,14 @@ export const explain =
     throw error instanceof ThrongError && error.code === code ? new AppError(text) : error;
   };
 
+/** Such as ` until 14:02`, from the cluster's text for a ban or a suspension; empty for a permanent one. */
+export function endOf(text: string): string {
+  const end = / until (\d{1,15}) \(Unix milliseconds\)/.exec(text)?.[1];
+  return end ? ` until ${deadlineOf(new Date(Number(end)))}` : '';
+}
+
 /** A `catch` handler for a join. A ban and a closed group have the same code, and differ only in their messages. */
 export function explainJoin(error: ThrongError): never {
-  const end = / until (\d{1,15}) \(Unix milliseconds\)$/.exec(error.message)?.[1];
-  const ban = `You are banned from this group${end ? ` until ${deadlineOf(new Date(Number(end)))}` : ''}.`;
+  const ban = `You are banned from this group${endOf(error.message)}.`;
   return explain('forbidden', error.message.includes(' is banned') ? ban : 'This group is closed to new members.')(error);
 }

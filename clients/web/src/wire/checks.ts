@@ -73,7 +73,7 @@ export function check(name: string, fields: Fields): InvalidField {
 export function checkCommonFields(table: string, fields: Fields): InvalidField {
   for (const [field, value] of Object.entries(fields)) {
     if (typeof value === 'string') {
-      const isOptional = field === 'default_channel' || field === 'peer' || (field === 'channel' && table === 'Signalled');
+      const isOptional = /default_channel|peer|Signalled channel|reports sender/.test(`${table} ${field}`);
       if (NAMES.includes(field) && !(isOptional && value === '') && !isName(value)) return field;
       if (field === 'reaction' && !isReaction(value)) return field;
       if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;

@@ -19,7 +19,7 @@ export const names: string[] = [];
 
 TABLES.forEach((text, isNested) => {
   text.split(';').forEach((line, kind) => {
-    const [name, ...fields] = line.split(',') as [string, ...string[]];
+    const [name, ...fields] = line.split(/\??,/) as [string, ...string[]];
     if (!isNested) names[kind] = name;
     tables.set(
       name,

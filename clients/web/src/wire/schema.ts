@@ -204,6 +204,7 @@ export interface History {
   ts: bigint;
   skip_publications: boolean;
   skip_replies?: boolean;
+  skip_removed?: boolean;
 }
 
 export interface Page {
@@ -261,6 +262,7 @@ export interface Kick {
   request: bigint;
   group: string;
   user: string;
+  reason?: string;
 }
 
 export interface Mute {
@@ -268,6 +270,7 @@ export interface Mute {
   group: string;
   user: string;
   until_ms: bigint;
+  reason?: string;
 }
 
 export interface Fenced {
@@ -929,6 +932,7 @@ export interface Ban {
   user: string;
   until_ms: bigint;
   delete_messages_s: number;
+  reason?: string;
 }
 
 export interface Unban {
@@ -946,6 +950,9 @@ export interface ReadBans {
 export interface BannedUser {
   user: string;
   until_ms: bigint;
+  by?: string;
+  reason?: string;
+  locked?: boolean;
 }
 
 export interface Bans {
@@ -967,6 +974,14 @@ export interface ReadReports {
   request: bigint;
   group: string;
   cursor: string;
+  reasons?: Uint8Array;
+  sender?: string;
+}
+
+export interface ReportedVersion {
+  reported_ms: bigint;
+  body: Uint8Array;
+  truncated: boolean;
 }
 
 export interface ReportedMessage {
@@ -975,6 +990,10 @@ export interface ReportedMessage {
   seq: bigint;
   reported_ms: bigint;
   reasons: Uint8Array;
+  sender?: string;
+  versions?: ReportedVersion[];
+  content_type?: string;
+  attachments?: Attachment[];
 }
 
 export interface Reports {
@@ -1153,6 +1172,7 @@ export interface ReadFiles {
   channel: string;
   epoch: number;
   seq: bigint;
+  reported?: boolean;
 }
 
 export interface FileUrl {
@@ -1396,15 +1416,12 @@ export interface Responses {
 export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
-/** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts PrepareUpload ReadFiles Search'.split(' ');
-
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 
 /**
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
- * their types. The default name is request, the default type ulong.
+ * their types. The default name is request, the default type ulong. A question mark follows the frames that a client sends with a request id.
  */
 export type Tables = [frames: string, nested: string];
 
@@ -1414,126 +1431,126 @@ Hello,versions:[h,client:s;\
 HelloOk,version:h,edge:s,server_time_ms;\
 Authenticate,token:s,device:s,opens:[@Intent,capabilities:b;\
 Welcome,session,user:s,user_number,server_time_ms,token_expires_ms,idempotency_window_ms,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i;\
-CreateGroup,,group:s;\
-CreateChannel,,group:s,channel:s;\
-Join,,group:s;\
-Leave,,group:s;\
+CreateGroup?,,group:s;\
+CreateChannel?,,group:s,channel:s;\
+Join?,,group:s;\
+Leave?,,group:s;\
 Done,;\
-Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b,thread_epoch:i,thread_seq,attachments:[@Attachment;\
+Send?,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b,thread_epoch:i,thread_seq,attachments:[@Attachment;\
 Ack,,channel,epoch:i,seq,ts,repeat:b,before;\
-Subscribe,,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
+Subscribe?,,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
 Subscribed,,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
-Unsubscribe,,channel;\
+Unsubscribe?,,channel;\
 Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
 ClientAck,channel,epoch:i,seq;\
-Sync,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
-History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b,skip_replies:b;\
+Sync?,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
+History?,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b,skip_replies:b,skip_removed:b;\
 Page,,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
 Ping,nonce;\
 Pong,nonce,time_ms;\
 Drain,deadline_ms:i,reason:s,edges:[s;\
 Error,,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i;\
-Resume,,places:[@Place,allow_skip:b,audience:b;\
-Kick,,group:s,user:s;\
-Mute,,group:s,user:s,until_ms;\
+Resume?,,places:[@Place,allow_skip:b,audience:b;\
+Kick?,,group:s,user:s,reason:s;\
+Mute?,,group:s,user:s,until_ms,reason:s;\
 Fenced,,version,pending:[s,more:i;\
 Ended,,channel,epoch:i,seq,code:h,message:s;\
-Change,,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities;\
-Changes,,group:s,channel:s,epoch:i,from,to,since;\
-ReadExpansion,,group:s,channel:s,epoch:i,seq,after:s;\
+Change?,,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities;\
+Changes?,,group:s,channel:s,epoch:i,from,to,since;\
+ReadExpansion?,,group:s,channel:s,epoch:i,seq,after:s;\
 Expansion,,channel,epoch:i,seq,version,keys:[s,values:[s,more:b;\
-ReadMessages,,group:s,channel:s,epoch:i,seqs:[l;\
-QuerySend,,group:s,channel:s,client_message_id;;\
-Signal,,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
+ReadMessages?,,group:s,channel:s,epoch:i,seqs:[l;\
+QuerySend?,,group:s,channel:s,client_message_id;;\
+Signal?,,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
 Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y;\
-ReadMentions,,group:s,since:s,newer:b,limit:i;\
+ReadMentions?,,group:s,since:s,newer:b,limit:i;\
 Mentioned,,mentions:[@Mention,next:s,more:b,missing:i;\
-Hide,,group:s,channel:s,epoch:i,seqs:[l;\
-ReadHidden,,group:s,channel:s,after;\
+Hide?,,group:s,channel:s,epoch:i,seqs:[l;\
+ReadHidden?,,group:s,channel:s,after;\
 Hidden,,channel,epoch:i,seqs:[l,more:b;\
-ReadVersions,,group:s,channel:s,epoch:i,from,to,since;\
+ReadVersions?,,group:s,channel:s,epoch:i,from,to,since;\
 Versions,,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l;\
-ReadChannels,,group:s,after_name:s;\
+ReadChannels?,,group:s,after_name:s;\
 Channels,,channels:[@ListedChannel,default_channel:s,more:b;\
 Service,serves:b,reason:s,edges:[s;\
-ReadRights,,group:s;\
+ReadRights?,,group:s;\
 Rights,,permissions:[s,roles:[s,muted_until_ms,restricts_reactions:b,reactions:[s;\
-ReadGroups,,after_name:s;\
+ReadGroups?,,after_name:s;\
 Groups,,groups:[s,more:b;\
-MarkRead,,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
+MarkRead?,,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
 ReadUpTo,,epoch:i,seq,generation:i;\
-ReadUnread,,group:s,after_name:s;\
+ReadUnread?,,group:s,after_name:s;\
 Unread,,channels:[@UnreadChannel,more:b;\
-ReadTotals,,after_name:s;\
+ReadTotals?,,after_name:s;\
 Totals,,groups:[@GroupTotal,more:b;\
-ReadList,,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName,partial:b,inbox:b;\
+ReadList?,,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName,partial:b,inbox:b;\
 List,,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b,partial:b,removed:[s,reset:b;\
-KeepChannel,,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
-ReadDraft,,group:s,channel:s;\
+KeepChannel?,,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
+ReadDraft?,,group:s,channel:s;\
 KeptDraft,,draft:[y;\
-MarkAllRead,,version:[y,news:[@NewsIndex;\
+MarkAllRead?,,version:[y,news:[@NewsIndex;\
 ListChanged,channels:[@ChannelName;\
 ListNews,group:s,now_s,shard:i,index,rows:[y,personal:b;\
 ListRead,group:s,channel:s,epoch:i,seq,generation:i,stored:b;\
 Capabilities,requests:[h;\
-ReadMembers,,group:s,channel:s,cursor:s,limit:i;\
+ReadMembers?,,group:s,channel:s,cursor:s,limit:i;\
 Members,,members:[@Member,next:s,count;\
-FindMembers,,group:s,users:[s;\
-ReadProfiles,,users:[s,watch:b;\
+FindMembers?,,group:s,users:[s;\
+ReadProfiles?,,users:[s,watch:b;\
 Profiles,,profiles:[@Profile;\
-SetProfile,,fields:y,display_name:s,avatar_url:s,data:s;\
-ReadGroupProfile,,group:s,channels:[s,watch:b;\
+SetProfile?,,fields:y,display_name:s,avatar_url:s,data:s;\
+ReadGroupProfile?,,group:s,channels:[s,watch:b;\
 GroupProfile,,title:s,topic:s,channels:[@ChannelProfile;\
-SetGroupProfile,,group:s,channel:s,fields:y,title:s,topic:s;\
+SetGroupProfile?,,group:s,channel:s,fields:y,title:s,topic:s;\
 ProfilesChanged,users:[s,groups:[s,all:b;\
-ReadNotifications,,group:s,channel:s;\
+ReadNotifications?,,group:s,channel:s;\
 Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
-SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
-SetQuietHours,,hours:@QuietHours;\
-RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
-ReadDevices,;\
+SetNotifications?,,group:s,channel:s,level:y,until_ms,as_default:b;\
+SetQuietHours?,,hours:@QuietHours;\
+RegisterDevice?,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+ReadDevices?,;\
 Devices,,devices:[@ListedDevice;\
-RemoveDevice,,name:s;\
-SetActivity,,active:b;\
+RemoveDevice?,,name:s;\
+SetActivity?,,active:b;\
 Skipped,channel,epoch:i,prev,seq,reason:y,messages:i,changed:[l,revalidate:b;\
 Audience,channel,typists:[@Typist,typing:i,viewers:i;\
-ReadOnline,,group:s,users:[s;;\
+ReadOnline?,,group:s,users:[s;;\
 Online,,states:[y;\
-ReadInbox,,cursor:[y,from_start:b,live:b;\
+ReadInbox?,,cursor:[y,from_start:b,live:b;\
 Inbox,,cursor:[y,version,more:b,items:[@InboxItem;\
 InboxNews,after,version,cursor:[y,items:[@InboxItem;\
-OpenDirect,,user:s;\
+OpenDirect?,,user:s;\
 Direct,,group:s,channel:s;\
-SetBlock,,user:s,blocked:b;\
-ReadBlocks,,after;\
+SetBlock?,,user:s,blocked:b;\
+ReadBlocks?,,after;\
 Blocks,,users:[s,next;;\
-Unban,,group:s,user:s;\
-ReadBans,,group:s,after;\
+Unban?,,group:s,user:s;\
+ReadBans?,,group:s,after;\
 Bans,,bans:[@BannedUser,next;\
-Report,,group:s,channel:s,epoch:i,seq,reason:y;\
-ReadReports,,group:s,cursor:s;\
+Report?,,group:s,channel:s,epoch:i,seq,reason:y;\
+ReadReports?,,group:s,cursor:s,reasons:[y,sender:s;\
 Reports,,reports:[@ReportedMessage,next:s;\
-CloseReport,,group:s,channel:s,epoch:i,seq;\
-Ban,,group:s,user:s,until_ms,delete_messages_s:i;\
-React,,group:s,channel:s,epoch:i,seq,reaction:s,action:y;\
+CloseReport?,,group:s,channel:s,epoch:i,seq;\
+Ban?,,group:s,user:s,until_ms,delete_messages_s:i,reason:s;\
+React?,,group:s,channel:s,epoch:i,seq,reaction:s,action:y;\
 Reacted,,revision,count;\
-ReadReactors,,group:s,channel:s,epoch:i,seq,reaction:s,after,limit:i;\
+ReadReactors?,,group:s,channel:s,epoch:i,seq,reaction:s,after,limit:i;\
 Reactors,,users:[s,count,next;\
-ReadOwnReactions,,group:s,channel:s,epoch:i,seqs:[l;\
+ReadOwnReactions?,,group:s,channel:s,epoch:i,seqs:[l;\
 OwnReactions,,messages:[@OwnReactionSet,through;\
 ReactionChanged,group:s,channel:s,epoch:i,seq,reaction:s,own:b,revision,count;\
-PinMessage,,group:s,channel:s,epoch:i,seq,pinned:b;\
-ReadIndexed,,group:s,channel:s,index:y,root_epoch:i,root_seq,anchor,direction:#Direction,limit:i;\
-ReadReceipts,,group:s,channel:s,watch:b;\
+PinMessage?,,group:s,channel:s,epoch:i,seq,pinned:b;\
+ReadIndexed?,,group:s,channel:s,index:y,root_epoch:i,root_seq,anchor,direction:#Direction,limit:i;\
+ReadReceipts?,,group:s,channel:s,watch:b;\
 Receipts,,epoch:i,receipts:[@Receipt;;\
-ShareReceipts,,change:y;\
+ShareReceipts?,,change:y;\
 ReceiptSharing,,enabled:b,sharing:b;\
 ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b;;;;;;\
-PrepareUpload,,group:s,channel:s,id,size,media_type:s;\
+PrepareUpload?,,group:s,channel:s,id,size,media_type:s;\
 Upload,,stored:b,url:s,headers:[@HttpHeader,expires_in_ms:i;\
-ReadFiles,,group:s,channel:s,epoch:i,seq;\
+ReadFiles?,,group:s,channel:s,epoch:i,seq,reported:b;\
 Files,,files:[@FileUrl,expires_in_ms:i;\
-Search,,group:s,query:s,channels:[s,sender:s,since_ms,until_ms,has_attachment:b,cursor:s,limit:i;\
+Search?,,group:s,query:s,channels:[s,sender:s,since_ms,until_ms,has_attachment:b,cursor:s,limit:i;\
 Found,,channels:[@ChannelHits,next:s,missing:i,unindexed`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
@@ -1554,8 +1571,9 @@ QuietHours,days:y,start:h,end:h,zone:s,level:y;\
 ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
 Typist,user:s,user_number,sent_ms;\
 InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y;\
-BannedUser,user:s,until_ms;\
-ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y;\
+BannedUser,user:s,until_ms,by:s,reason:s,locked:b;\
+ReportedVersion,reported_ms,body:[y,truncated:b;\
+ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y,sender:s,versions:[@ReportedVersion,content_type:s,attachments:[@Attachment;\
 OwnReactionSet,seq,revision,reactions:[s;\
 Receipt,user:s,seq;\
 Attachment,id,name:s,media_type:s,size,width:i,height:i,duration_ms,thumbnail;\

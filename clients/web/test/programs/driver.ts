@@ -83,6 +83,8 @@ interface Request {
   from_beginning?: boolean;
   delete_messages?: number;
   reason: ReportReason;
+  reasons?: ReportReason[];
+  reported?: boolean;
   root: Position;
   also_in_channel?: boolean;
   hide_replies?: boolean;
@@ -203,6 +205,9 @@ async function transfer(r: Request): Promise<number[]> {
     if (r.op === 'upload') {
       const file = await client.upload(r.group, r.channel, await openAsBlob(r.path), { ...options, name: basename(r.path), mediaType: r.media_type });
       await client.send(r.group, r.channel, r.text, { attachments: [{ ...file, width: r.width }] });
+    } else if (r.reported) {
+      const { urls } = await client.reportFiles(r.group, r.channel, r.target);
+      writeFileSync(r.path, new Uint8Array(await (await fetch(urls.get(BigInt(r.file)) ?? '')).arrayBuffer()));
     } else {
       const stream = await client.download(r.group, r.channel, r.target, BigInt(r.file), options);
       writeFileSync(r.path, new Uint8Array(await new Response(stream).arrayBuffer()));
@@ -221,16 +226,23 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   create_channel: (r) => client.createChannel(r.group, r.channel),
   group_channels: async (r) => (await client.groupChannels(r.group)).map(({ isDefault, ...channel }) => ({ ...channel, default: isDefault })),
   rights: (r) => client.rights(r.group).then(({ permissions, roles, mutedUntil }) => ({ permissions, roles, muted: mutedUntil !== undefined })),
-  kick: async (r) => void (await client.kick(r.group, r.user)),
-  mute: async (r) => void (await client.mute(r.group, r.user, r.seconds * 1_000)),
+  kick: async (r) => void (await client.kick(r.group, r.user, { reason: r.reason })),
+  mute: async (r) => void (await client.mute(r.group, r.user, r.seconds * 1_000, { reason: r.reason })),
   unmute: async (r) => void (await client.unmute(r.group, r.user)),
   async ban(r) {
-    await client.ban(r.group, r.user, { until: r.seconds ? r.seconds * 1_000 : dateOf(r.until_ms), deleteMessagesSeconds: r.delete_messages });
+    const until = r.seconds ? r.seconds * 1_000 : dateOf(r.until_ms);
+    await client.ban(r.group, r.user, { until, deleteMessagesSeconds: r.delete_messages, reason: r.reason });
   },
   unban: (r) => client.unban(r.group, r.user),
-  bans: async (r) => (await client.bans(r.group, { limit: r.limit })).map(({ user, until }) => ({ user, until_ms: until?.getTime() ?? null })),
+  bans: async (r) => (await client.bans(r.group, { limit: r.limit })).map(({ until, ...ban }) => ({ ...ban, until_ms: until?.getTime() ?? null })),
   report: (r) => client.report(r.group, r.channel, r.target, r.reason),
-  reports: async (r) => (await client.reports(r.group, { limit: r.limit })).map(({ time, ...report }) => ({ ...report, reported_ms: time.getTime() })),
+  reports: async (r) =>
+    (await client.reports(r.group, { limit: r.limit, reasons: r.reasons, sender: r.sender })).map(({ time, evidence, ...report }) => ({
+      ...report,
+      reported_ms: time.getTime(),
+      texts: evidence?.versions.map((version) => version.text),
+      attachments: evidence?.attachments.map(({ id, name }) => ({ id: String(id), name })),
+    })),
   close_report: (r) => client.closeReport(r.group, r.channel, r.target),
   send: (r) => client.send(r.group, r.channel, r.text, optionsOf(r)),
   async send_cancelled(r) {

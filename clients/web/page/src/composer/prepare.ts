@@ -1,7 +1,8 @@
-// Prepares a file for its upload: removes a photo's location, measures photos, audio and video, and makes a thumbnail.
+// Prepares a file for its upload: removes the location of a photo or video, measures photos, audio and video, and makes a thumbnail.
 import { type Attachment, attachmentKind } from '@throng/client';
 import { withoutLocation } from '../content/metadata.ts';
 import { fit, headerOf, PHOTO_PIXELS_MAX, type Size } from '../content/pictures.ts';
+import { cleanVideo } from '../content/video.ts';
 
 /** Twice the box in the log, for dense screens. */
 const THUMBNAIL: Size = { width: 800, height: 600 };
@@ -14,6 +15,7 @@ const MEASURE_TIMEOUT_MS = 10_000;
 const PHOTO_TYPE = /^image\/(?!svg|bmp|x-icon|vnd\.microsoft\.icon)/;
 /** Browsers know no type for many of these. */
 const PHOTO_NAME = /\.(jpe?g|hei[cf]|jxl|tiff?|dng|cr[23]|nef|arw|orf|raf|rw2)$/i;
+const VIDEO_NAME = /\.(mp4|m4v|mov|3g[p2]|mkv|webm|avi|wmv|flv|mpe?g|m2?ts|mxf|insv|lrv)$/i;
 
 export interface PreparedFile {
   blob: Blob;
@@ -21,7 +23,7 @@ export interface PreparedFile {
   thumbnail?: Blob | undefined;
   /** The bytes of a small version of a photo, for the composer. */
   preview?: Uint8Array | undefined;
-  /** Whether it is a photo whose metadata could not be removed. */
+  /** Whether it is a photo or video whose metadata could not be removed. */
   mayHaveLocation?: boolean;
 }
 
@@ -72,8 +74,15 @@ async function measureMedia(file: File): Promise<Partial<PreparedFile>> {
 /** A file that this browser cannot decode is sent without measurements. */
 export async function prepare(file: File): Promise<PreparedFile> {
   const read = async (length: number): Promise<Uint8Array<ArrayBuffer>> => new Uint8Array(await file.slice(0, length).arrayBuffer());
-  if (!(PHOTO_TYPE.test(file.type) || PHOTO_NAME.test(file.name) || headerOf(await read(HEADER_BYTES))))
-    return { blob: file, ...(attachmentKind({ mediaType: file.type }) !== 'file' && (await measureMedia(file).catch(() => ({})))) };
+  const start = await read(HEADER_BYTES);
+  if (!(PHOTO_TYPE.test(file.type) || PHOTO_NAME.test(file.name) || headerOf(start))) {
+    const kind = attachmentKind({ mediaType: file.type });
+    const isVideo =
+      file.type.startsWith('video/') ||
+      VIDEO_NAME.test(file.name) ||
+      (!file.type.startsWith('audio/') && String.fromCharCode(...start.subarray(4, 8)) === 'ftyp');
+    return { blob: file, ...(isVideo && (await cleanVideo(file))), ...(kind !== 'file' && (await measureMedia(file).catch(() => ({})))) };
+  }
   const data = await read(file.size > PHOTO_BYTES_MAX ? 0 : file.size);
   const header = headerOf(data);
   if (!header) return { blob: file, mayHaveLocation: true };

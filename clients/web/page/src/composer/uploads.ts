@@ -80,7 +80,7 @@ async function run(client: Client, upload: Upload, file: File): Promise<void> {
   if (preview) update(id, { preview });
   const waitForUser = (text: string, label: string): Promise<void> =>
     new Promise<void>((resume) => update(id, { problem: { text, label, resume } })).then(() => update(id, { problem: undefined, progress: 0 }));
-  if (mayHaveLocation) await waitForUser('This photo may contain its location, which cannot be removed.', 'Attach anyway');
+  if (mayHaveLocation) await waitForUser('This file may contain its location, which cannot be removed.', 'Attach anyway');
   // A retry has the same ids, so it skips what has arrived.
   const [fileId, thumbnailId] = crypto.getRandomValues(new BigUint64Array(2));
   const transfer = async (): Promise<void> => {

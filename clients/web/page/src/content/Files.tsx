@@ -1,5 +1,5 @@
 // The attachments of a message: a gallery with its large view, players and downloads. Every box has its final size before anything loads.
-import { type Attachment, attachmentKind } from '@throng/client';
+import { type Attachment, attachmentKind, type Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { ChevronLeft, ChevronRight, Download, File, X } from 'lucide-react';
 import { type ReactElement, type ReactNode, useEffect, useLayoutEffect, useRef, useState } from 'react';
@@ -27,7 +27,7 @@ interface FilesProps {
   source: Source | undefined;
   onOpen: (largeView: ReactElement) => void;
   /** The caption. */
-  children: ReactNode;
+  children?: ReactNode;
 }
 
 export function Files({ attachments, source, onOpen, children }: FilesProps): ReactElement {
@@ -145,16 +145,27 @@ function FileCard({ file, ...display }: Props): ReactElement {
   );
 }
 
+async function readEvidence(client: Client, { group, channel, position }: Source, id: bigint, signal: AbortSignal): Promise<Response['body']> {
+  const url = (await client.reportFiles(group, channel, position, { signal })).urls.get(id);
+  // A response that an `img` has put into the cache lacks the CORS headers.
+  const response = url ? await fetch(url, { signal, cache: 'no-store' }) : undefined;
+  if (!response?.ok) throw new AppError('This file is no longer available.');
+  return response.body;
+}
+
 /** A link would open a photo instead of saving it, and leave the app if the store refused it. */
 function SaveButton({ file, source }: Omit<Props, 'isVisible'>): ReactElement {
   const client = useClient();
   const [running, setRunning] = useState<{ abort: AbortController; progress: number }>();
-  const save = async ({ group, channel, position }: Source): Promise<void> => {
+  const save = async ({ group, channel, position, isEvidence }: Source): Promise<void> => {
     const abort = new AbortController();
     const onProgress = (done: number): void => setRunning({ abort, progress: done / file.size });
     onProgress(0);
     try {
-      const stream = await client.download(group, channel, position, file.id, { onProgress, signal: abort.signal });
+      const { signal } = abort;
+      const stream = await (isEvidence
+        ? readEvidence(client, { group, channel, position }, file.id, signal)
+        : client.download(group, channel, position, file.id, { onProgress, signal }));
       // Never the sender's type: a blob URL has this page's origin, and SVG and HTML can hold scripts.
       const href = URL.createObjectURL(await new Response(stream, { headers: { 'content-type': 'application/octet-stream' } }).blob());
       Object.assign(document.createElement('a'), { href, download: file.name }).click();

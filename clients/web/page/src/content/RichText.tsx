@@ -66,7 +66,7 @@ function container(token: Token, children: ReactNode[]): ReactNode {
 
 /** An item keeps the number or the sign that was typed: `2024.` may be a year. */
 function markerOf({ info, markup }: Token): CSSProperties | undefined {
-  if (markup === '-' || markup === '*') return undefined;
+  if (markup === '-') return undefined;
   return { listStyleType: `"${info}${markup} "`, listStylePosition: info.length > 2 ? 'inside' : 'outside' };
 }
 

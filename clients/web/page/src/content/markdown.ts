@@ -1,6 +1,5 @@
 // Parses a message's Markdown into tokens. No HTML is ever produced or interpreted.
 import MarkdownIt, { type Token } from 'markdown-it';
-import cjkFriendly from 'markdown-it-cjk-friendly';
 
 /** Longer texts, and texts with more tokens, are shown as they are: this bounds the work and the DOM for one message. */
 const SOURCE_CHARS_MAX = 16_000;
@@ -12,8 +11,13 @@ export const CJK = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}ー]/u
 /** Such a letter before a link, or after a part of it that is ASCII so far. One that begins a part, as in `/wiki/東京`, belongs to the link. */
 const BESIDE_LINK = new RegExp(`${CJK.source}(?:(?=www\\.|https?://)|(?<=(?:/|www\\.|@)[!-~]*[a-z\\d].))`, 'giu');
 
-// CommonMark sees no emphasis in `**重要。**次`, because no space follows the punctuation.
-const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX }).use(cjkFriendly);
+/** In these scripts a word list matches inside a run of letters, so a mask can stand wherever a mark can. */
+const UNSPACED = new RegExp(`${CJK.source}|[\\p{sc=Thai}\\p{sc=Lao}\\p{sc=Khmer}\\p{sc=Myanmar}\\p{sc=Tibetan}]`, 'u');
+const LETTER = /[\p{L}\p{M}\p{N}]/u;
+/** The characters beside a mark that decide its role. */
+const CONTEXT_CHARS = 8;
+
+const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX });
 // Without the rules for escapes, entities and line breaks, backslashes, `&amp;` and indentation stay as they were typed.
 parser.enable(['blockquote', 'fence', 'list', 'backticks', 'emphasis', 'strikethrough', 'link', 'linkify']);
 const linkify = parser.linkify.set({ fuzzyLink: true });
@@ -36,53 +40,63 @@ parser.block.ruler.before(
   { alt: ['paragraph', 'blockquote'] },
 );
 
+// An asterisk at the start of a line may be a mask, so blocks are parsed without any. The parser has replaced the text's own NULs by then.
+parser.core.ruler.before('block', 'hide_asterisks', (state) => {
+  state.src = state.src.replaceAll('*', '\0');
+});
+
 // A paragraph keeps its indentation and the blank lines above it.
-parser.core.ruler.after('block', 'keep_spaces', ({ src, tokens }) => {
+parser.core.ruler.after('block', 'restore_text', ({ src, tokens }) => {
   const lines = src.split('\n');
   let end = 0;
-  for (const [index, { type, level, map }] of tokens.entries()) {
+  for (const [index, token] of tokens.entries()) {
+    const { type, level, map } = token;
+    for (const field of ['content', 'info'] as const) token[field] = token[field].replaceAll('\0', '*');
     if (level > 0 || !map) continue;
     if (type === 'paragraph_open') (tokens[index + 1] as Token).content = lines.slice(end, map[1]).join('\n');
     end = map[1];
   }
 });
 
-// The characters of a mentioned name are not markup, nor are the asterisks of a masked word. One or two look like emphasis, and so do three
-// before a letter or after another mark.
+// The characters of a mentioned name are not markup, and `__init__` is a name too.
 parser.inline.ruler.after('text', 'literals', (state, isProbe) => {
   const rest = state.src.slice(state.pos, state.posMax);
-  const mask = (state.delimiters.length > 0 ? /^\*{4,}/ : /^\*{3}(\*+|(?![\p{L}\d]))/u).exec(rest)?.[0];
-  const literal = mask ?? (state.env['literals'] as string[]).find((item) => rest.startsWith(item));
+  const literal = /^__[a-z\d]\w{0,60}__/i.exec(rest)?.[0] ?? (state.env['literals'] as string[]).find((item) => rest.startsWith(item));
   if (!literal) return false;
   if (!isProbe) state.pending += literal;
   state.pos += literal.length;
   return true;
 });
 
-// Emphasis does not begin inside a word or a path, as in `2*3*4` or `¯\_(ツ)_/¯`, and `__init__` is a name.
-parser.core.ruler.after('inline', 'keep_marks', ({ tokens }) => {
-  for (const { children } of tokens) {
-    const open: boolean[] = [];
-    let before = '';
-    for (const [index, token] of (children ?? []).entries()) {
-      if (token.nesting !== 0 && token.tag !== 'a') {
-        const isInWord = (): boolean =>
-          /\w/.test(before) && !CJK.test(children?.find(({ content }, itemIndex) => itemIndex > index && content)?.content[0] ?? '');
-        if (token.nesting > 0) open.push(token.markup === '__' || /[/\\]/.test(before) || isInWord());
-        if (token.nesting > 0 ? open.at(-1) : open.pop()) Object.assign(token, { type: 'text', tag: '', nesting: 0, content: token.markup });
-      }
-      if (token.type !== 'text') before = '';
-      else before = token.content.at(-1) ?? before;
-    }
+// Replaces CommonMark's rule for which runs of `*`, `_` and `~` open and close emphasis.
+parser.inline.State = class extends parser.inline.State {
+  override scanDelims(start: number): { can_open: boolean; can_close: boolean; length: number } {
+    const { src, env } = this;
+    let end = start;
+    while (end < this.posMax && src[end] === src[start]) end += 1;
+    const [mark, before, after] = [src.slice(start, end), src.slice(Math.max(0, start - CONTEXT_CHARS), start), src.slice(end, end + CONTEXT_CHARS)];
+    const [previous, next] = [before.slice(-1), after.slice(0, 1)];
+    // A mark does not stand inside a word or a path, as in `2*3*4` or `¯\_(ツ)_/¯`. A double one may where words have no spaces.
+    const isBetweenWords = mark.length > 1 && UNSPACED.test(previous + next);
+    const opens = /\S/.test(next) && !/[/\\]/.test(previous) && (isBetweenWords || !LETTER.test(previous));
+    const closes = /\S/.test(previous) && (isBetweenWords || !LETTER.test(next));
+    if (mark[0] !== '*') return { can_open: opens && mark.length < 4, can_close: closes, length: mark.length };
+    // A word list masks whole words, so asterisks that touch a word are no mask.
+    const isMark = mark.length < 4 && !env['isUnspaced'];
+    return {
+      can_open: isMark && opens && /^[@`[]*[\p{L}\p{N}]/u.test(after),
+      can_close: isMark && closes && /[\p{L}\p{M}\p{N}][.!?:…%)"”`_~]*$/u.test(before),
+      length: mark.length,
+    };
   }
-});
+};
 
 export type { Token };
 
 /** The tokens in document order, with inline tokens in place; `undefined` if the text is beyond the limits. `literals` begin with `@`. */
 export function parse(source: string, literals: string[] = []): Token[] | undefined {
   if (source.length > SOURCE_CHARS_MAX) return undefined;
-  const blocks = parser.parse(source, { literals });
+  const blocks = parser.parse(source, { literals, isUnspaced: UNSPACED.test(source) });
   const tokens = blocks.flatMap((token) => (token.type === 'inline' ? (token.children ?? []) : token));
   // The parser drops what is nested too deeply, and a bare marker such as `>` or `1.` has no content.
   const isWhole = blocks.every(({ level }) => level < NESTING_MAX - 1) && tokens.some(({ content }) => content.trim());

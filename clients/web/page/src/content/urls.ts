@@ -9,8 +9,8 @@ import { keyOf, storeName } from '../state/session.ts';
 /** The rest of a URL's lifetime allows for latency, and for the store's clock. */
 const TTL_FRACTION = 0.8;
 
-/** A stored message. */
-export type Source = ConversationId & { position: Position };
+/** A stored message, or with `isEvidence` the copy in its report. */
+export type Source = ConversationId & { position: Position; isEvidence?: boolean };
 
 /** A pending message has no source. */
 export type FileDisplay = { source: Source | undefined; isVisible: boolean };
@@ -18,11 +18,11 @@ export type FileDisplay = { source: Source | undefined; isVisible: boolean };
 /** The files of a message share a request. */
 const cache = new Map<string, { until: number; urls: Promise<Map<bigint, string>> }>();
 
-async function urlOf(client: Client, { group, channel, position }: Source, id: bigint): Promise<{ url: string | undefined; until: number }> {
-  const [key, now] = [keyOf({ group, channel, root: position }), Date.now()];
+async function urlOf(client: Client, { group, channel, position, isEvidence }: Source, id: bigint): Promise<{ url: string | undefined; until: number }> {
+  const [key, now] = [`${keyOf({ group, channel, root: position })}\n${isEvidence}`, Date.now()];
   for (const [other, { until }] of cache) if (until <= now) cache.delete(other);
   const read = async (): Promise<Map<bigint, string>> => {
-    const result = await client.fileUrls(group, channel, position).catch(() => undefined);
+    const result = await client[isEvidence ? 'reportFiles' : 'fileUrls'](group, channel, position).catch(() => undefined);
     entry.until = now + TTL_FRACTION * (result?.expiresInMs ?? 0);
     return result?.urls ?? new Map();
   };
@@ -43,14 +43,14 @@ export function useUrl({ source, isVisible }: FileDisplay, id: bigint | undefine
   return { url: state?.url, isBroken: state !== undefined && !state.url, onError };
 }
 
-/** The same for a picture, which comes from the cache if possible. Its message's removal evicts it, and so does a loss of access. */
+/** The same for a picture, which comes from the cache if possible. Its message's removal evicts it, and so does a loss of access. Evidence is not cached. */
 export function usePictureUrl(display: FileDisplay, id: bigint | undefined): ReturnType<typeof useUrl> {
   const client = useClient();
   const { url, ...rest } = useUrl(display, id);
   const [loaded, setLoaded] = useState<string>();
   // biome-ignore lint/correctness/useExhaustiveDependencies: a component shows one file
   useEffect(() => {
-    if (!url || !display.source) return;
+    if (!url || !display.source || display.source.isEvidence) return;
     const { group, channel, position } = display.source;
     const message = { owner: storeName(), group, channel, epoch: `${position.epoch}`, seq: `${position.seq}` };
     const chat = client.channel(group, channel);
@@ -71,5 +71,5 @@ export function usePictureUrl(display: FileDisplay, id: bigint | undefined): Ret
       else if (chat.timeline.get(position.seq)?.hole !== 'none') void evictPictures(message);
     };
   }, [url]);
-  return { ...rest, url: url && loaded };
+  return { ...rest, url: display.source?.isEvidence ? url : url && loaded };
 }

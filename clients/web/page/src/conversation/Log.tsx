@@ -73,14 +73,15 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
       );
     }
     if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} isNext={row.isNext} scope={scope} />;
-    const { entry, isContinued } = row;
+    const { entry, from, isContinued } = row;
     return (
       <Message
         entry={entry}
         reactions={chat.channel.reactions(entry)}
         original={chat.channel.original(entry)}
         isContinued={isContinued}
-        isTarget={entry.seq === linked}
+        isRun={from < entry.seq}
+        isTarget={linked !== undefined && from <= linked && linked <= entry.seq}
         tick={tickOf(entry)}
         scope={scope}
       />

@@ -39,6 +39,8 @@ interface Props {
   original: Entry | undefined;
   /** Whether it continues the previous message of its sender, and so has no byline. */
   isContinued: boolean;
+  /** For a deleted message: whether it also stands for deleted ones before it. */
+  isRun: boolean;
   /** Whether the address names it. */
   isTarget: boolean;
   /** For the user's own message in a direct chat. */
@@ -46,14 +48,14 @@ interface Props {
   scope: MessageScope;
 }
 
-export const Message = memo(function Message({ entry, reactions, original, isContinued, isTarget, tick, scope }: Props): ReactElement {
+export const Message = memo(function Message({ entry, reactions, original, isContinued, isRun, isTarget, tick, scope }: Props): ReactElement {
   const { user } = useClient();
   const { quote, mentions, time } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
   const { root } = scope.conversation;
   // The cluster adds a root's author to the mentions of every reply, which would highlight the whole thread.
   const isMentioned = mentions.users.includes(user) && (!root || entry.text.includes(`@${user}`));
-  const classes = { message: true, continued: isContinued, target: isTarget, highlighted: mentions.all || isMentioned };
+  const classes = { message: true, continued: isContinued && !isGone, target: isTarget, highlighted: mentions.all || isMentioned };
   // A root is in the log and in its panel at once.
   const contentId = `content-${entry.seq}${root ? '-thread' : ''}`;
   const quoted = { group: scope.conversation.group, channel: quote?.channel ?? scope.conversation.channel };
@@ -72,7 +74,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         .join(' ')}
       data-seq={entry.seq}
       tabIndex={-1}
-      aria-label={`${entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
+      aria-label={`${isGone ? 'Deleted' : entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
       aria-describedby={contentId}
     >
       {quote && !isGone && (quote.channel || quote.seq !== root?.seq) && (
@@ -81,8 +83,10 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
           <QuotedMessage entry={original} />
         </Link>
       )}
-      <div className="gutter">{isContinued ? clock : isApp ? <img className="avatar" src="/icon.svg" alt="" /> : <Avatar user={entry.sender} />}</div>
-      {!isContinued && (
+      <div className="gutter">
+        {isGone ? null : isContinued ? clock : isApp ? <img className="avatar" src="/icon.svg" alt="" /> : <Avatar user={entry.sender} />}
+      </div>
+      {!isContinued && !isGone && (
         <header className="byline">
           <button type="button" tabIndex={-1} disabled={isApp} onClick={openSender}>
             <Sender entry={entry} />
@@ -93,7 +97,11 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         </header>
       )}
       <div className="content" id={contentId}>
-        {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} attachments={entry.annotations?.attachments} scope={scope} />}
+        {isGone ? (
+          <em className="gone">{isRun ? 'Several messages were deleted.' : 'This message was deleted.'}</em>
+        ) : (
+          <Content {...entry} attachments={entry.annotations?.attachments} scope={scope} />
+        )}
         {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
         {tick && !isGone && (
           <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
@@ -101,7 +109,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
           </span>
         )}
       </div>
-      {(reactions.length + entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} counted={reactions} scope={scope} />}
+      {reactions.length > 0 && <Reactions entry={entry} counted={reactions} scope={scope} />}
       {scope.hasThreads && !root && <ThreadLink entry={entry} conversation={scope.conversation} />}
       {!isGone && <Toolbar entry={entry} scope={scope} />}
     </article>
@@ -158,7 +166,7 @@ function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): React
     // The toolbar is hidden by now, so the picker cannot return the focus to it.
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
-  const canReact = scope.canWrite && scope.permissions.includes('expand') && scope.allowedReactions?.length !== 0;
+  const canReact = scope.canWrite && scope.permissions.some((name) => name === 'react' || name === 'expand') && scope.allowedReactions?.length !== 0;
   const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
   return (
     <div className="tools-track">

@@ -15,6 +15,7 @@ import { useThrottled } from '../ui/useThrottled.ts';
 import type { Access } from './access.ts';
 import type { MessageScope } from './actions.ts';
 import { Message, PendingMessage } from './Message.tsx';
+import { isRemoved } from './rows.ts';
 
 /** A link loads this many replies on its way back to an older one. One that is older still is read alone. */
 const SEARCHED_MAX = 600;
@@ -68,18 +69,20 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
     if (event.target === event.currentTarget && event.key === 'ArrowUp') [...event.currentTarget.querySelectorAll('article')].at(-1)?.focus();
     else moveFocus(event, 'article');
   };
-  const render = (entry: Entry): ReactElement => (
-    <ErrorBoundary key={entry.seq} fallback={<p className="empty">This message cannot be shown.</p>}>
-      <Message
-        entry={entry}
-        reactions={channel.reactions(entry)}
-        original={channel.original(entry)}
-        isContinued={false}
-        isTarget={entry.seq === linked}
-        scope={scope}
-      />
-    </ErrorBoundary>
-  );
+  const render = (entry: Entry, index = 0, all: readonly Entry[] = []): ReactNode =>
+    !(isRemoved(entry) && isRemoved(all[index + 1])) && (
+      <ErrorBoundary key={entry.seq} fallback={<p className="empty">This message cannot be shown.</p>}>
+        <Message
+          entry={entry}
+          reactions={channel.reactions(entry)}
+          original={channel.original(entry)}
+          isContinued={false}
+          isRun={isRemoved(all[index - 1])}
+          isTarget={entry.seq === linked}
+          scope={scope}
+        />
+      </ErrorBoundary>
+    );
   const count = hasOlder ? Math.max(messages.length, root?.annotations?.replies?.count ?? 0) : messages.length;
   const next = outgoing.find(({ refused }) => !refused);
   return (

@@ -6,7 +6,8 @@ import { isSameDay } from '../format.ts';
 /** Messages of one sender within this time share a byline. */
 const RUN_MS = 5 * 60_000;
 
-export type MessageRow = { kind: 'message'; key: number; entry: Entry; isContinued: boolean };
+/** A run of deleted messages is one row, from the seq `from` to `entry`. It is keyed by its last message, so it stays in place when history arrives. */
+export type MessageRow = { kind: 'message'; key: number; entry: Entry; from: number; isContinued: boolean };
 /** The skipped messages between two shown ones. If only changes are loaded in between, those are several gaps. */
 export type SkipRow = { kind: 'skip'; key: string; gaps: Gap[]; count: number };
 export type Row =
@@ -21,6 +22,9 @@ export interface Segment {
 
 const isShown = ({ hole }: Entry): boolean => hole === 'none' || hole === 'recalled' || hole === 'deleted';
 
+/** Whether a message can be part of a run of deleted ones. A root keeps its row, which leads to the replies. */
+export const isRemoved = (entry: Entry | undefined): boolean => entry !== undefined && entry.hole !== 'none' && !entry.annotations?.replies;
+
 const needsByline = ({ quote, targets, annotations }: Entry): boolean => Boolean(quote || targets.length > 0 || annotations?.pinnedMs);
 
 /**
@@ -34,18 +38,23 @@ export function segmentAt({ channel, messages, gaps, outgoing }: ChatSnapshot, s
   const skips = gaps.filter((gap) => gap.skipped !== undefined && gap.from > (before?.to ?? 0));
   const rows: Row[] = [];
   let last: Entry | undefined;
-  const continues = (sender: bigint, timeMs: number): boolean => last?.senderNumber === sender && timeMs - last.at < RUN_MS;
+  const continues = (sender: bigint, timeMs: number): boolean => last?.hole === 'none' && last.senderNumber === sender && timeMs - last.at < RUN_MS;
   for (const entry of messages) {
     if (entry.seq <= (before?.to ?? 0) || (after && entry.seq >= after.from) || !isShown(entry)) continue;
     const passed = skips.splice(0, skips.findLastIndex((gap) => gap.to < entry.seq) + 1);
     const count = passed.reduce((sum, gap) => sum + (gap.skipped ?? 0), 0);
     if (count > 0) rows.push({ kind: 'skip', key: `skip ${passed[0]?.from}`, gaps: passed, count });
+    const above = rows.at(-1);
+    if (above?.kind === 'message' && isRemoved(above.entry) && isRemoved(entry)) {
+      Object.assign(above, { key: entry.seq, entry });
+      continue;
+    }
     if (!last || count > 0) starts.add(entry.seq);
     // Whether the first message begins a day is unknown until its predecessor is loaded.
     const isNewDay = last ? !isSameDay(last.time, entry.time) : !before;
     if (isNewDay) rows.push({ kind: 'day', key: `day ${entry.seq}`, time: entry.time });
     const isContinued = continues(entry.senderNumber, entry.at) && !isNewDay && !needsByline(entry) && !starts.has(entry.seq);
-    rows.push({ kind: 'message', key: entry.seq, entry, isContinued });
+    rows.push({ kind: 'message', key: entry.seq, entry, from: entry.seq, isContinued });
     last = entry;
   }
   // A hot channel would add two a second.

@@ -7,7 +7,7 @@ import { fullTimeOf } from '../format.ts';
 import { notifyMemberChange } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { hasWords, wordsOf } from '../search.ts';
-import { type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
+import { Field, type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
 import { Dialog } from '../ui/Overlay.tsx';
 import { showNotice } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
@@ -18,12 +18,18 @@ const DELETIONS = { 0: 'None', 3600: 'Of the last hour', 86400: 'Of the last 24 
 /** The bans that are read, 200 per request, and those of them that are shown at once. */
 const BANS_MAX = 5_000;
 const SHOWN_MAX = 50;
+/** Fits the protocol's 512 bytes in any script. */
+const REASON_CHARS_MAX = 170;
+
+export const ReasonField = (): ReactElement => <Field label="Reason (optional)" name="reason" maxLength={REASON_CHARS_MAX} />;
 
 export function BanDialog({ group, user, permissions }: { group: string; user: string; permissions: readonly Permission[] }): ReactElement {
   const client = useClient();
   const ban = async (fields: Fields): Promise<void> => {
-    const options = { until: Number(fields('duration')) * 1_000 || undefined, deleteMessagesSeconds: Number(fields('deletion')) };
-    await client.ban(group, user, options).catch(explain('forbidden', 'The creator of the group and other moderators cannot be banned.'));
+    const options = { until: Number(fields('duration')) * 1_000 || undefined, deleteMessagesSeconds: Number(fields('deletion')), reason: fields('reason') };
+    await client
+      .ban(group, user, options)
+      .catch(explain('forbidden', 'The creator of the group and other moderators cannot be banned, and a locked ban cannot be changed.'));
     notifyMemberChange();
     showNotice(`${user} is banned.`);
   };
@@ -32,6 +38,7 @@ export function BanDialog({ group, user, permissions }: { group: string; user: s
       <p>They are removed from the group, and cannot join again.</p>
       <Select label="Duration" name="duration" options={DURATIONS} />
       {permissions.includes('delete_messages') && <Select label="Delete their messages" name="deletion" options={DELETIONS} />}
+      <ReasonField />
     </FormDialog>
   );
 }
@@ -63,16 +70,33 @@ export function BansDialog({ group }: { group: string }): ReactElement {
         onChange={(event) => setFilter(event.currentTarget.value)}
       />
       <ul ref={list} className="groups" aria-label="Bans" tabIndex={-1}>
-        {bans?.slice(0, SHOWN_MAX).map(({ user, until }) => (
+        {bans?.slice(0, SHOWN_MAX).map(({ user, until, by, reason, locked }) => (
           <li key={user}>
             <Avatar user={user} />
             <Name user={user} />
             <small>
               {until ? `Until ${fullTimeOf(until)}` : 'Permanent'} · @<bdi>{user}</bdi>
             </small>
-            <button type="button" className="button" aria-label={`Unban ${user}`} onClick={() => unban(user).catch((cause) => setFailure(describe(cause)))}>
-              Unban
-            </button>
+            <small className="details">
+              {by ? (
+                <>
+                  By <Name user={by} />
+                </>
+              ) : (
+                'By the app'
+              )}
+              {locked && ' (locked)'}
+              {reason && (
+                <>
+                  : <bdi>{reason}</bdi>
+                </>
+              )}
+            </small>
+            {!locked && (
+              <button type="button" className="button" aria-label={`Unban ${user}`} onClick={() => unban(user).catch((cause) => setFailure(describe(cause)))}>
+                Unban
+              </button>
+            )}
           </li>
         ))}
       </ul>

@@ -4,11 +4,11 @@ import { useClient } from '@throng/client/react';
 import { Ban, LockKeyhole, MessageCircle, MicOff, Pencil, Shield, UserMinus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
-import { BanDialog } from '../moderation/Bans.tsx';
+import { BanDialog, ReasonField } from '../moderation/Bans.tsx';
 import { editRole } from '../moderation/Settings.tsx';
 import { type ConversationId, changeAccess } from '../site.ts';
 import { useStore } from '../state/store.ts';
-import { Choices, confirm, FormDialog } from '../ui/Form.tsx';
+import { Choices, confirm, type Fields, FormDialog } from '../ui/Form.tsx';
 import { Menu, type MenuItems } from '../ui/Menu.tsx';
 import { Modal, openOverlay } from '../ui/Overlay.tsx';
 import { showNotice } from '../ui/Toasts.tsx';
@@ -57,7 +57,7 @@ const moderated = (user: string, action: Promise<unknown>): Promise<unknown> =>
 
 function actionsOn(client: Client, user: string, { conversation, permissions }: Scope): MenuItems {
   const { group, channel } = conversation;
-  const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(notifyMemberChange);
+  const kick = (fields: Fields): Promise<void> => moderated(user, client.kick(group, user, { reason: fields('reason') })).then(notifyMemberChange);
   const remove = (): Promise<void> => changeAccess(client.user, conversation, [], [user]).then(notifyMemberChange);
   const row = client.list.get(group, channel);
   // Rights do not name the creator, who has all permissions. Moderators lack this one, and the back end checks.
@@ -76,7 +76,13 @@ function actionsOn(client: Client, user: string, { conversation, permissions }: 
       label: 'Kick',
       icon: UserMinus,
       isDangerous: true,
-      run: () => confirm(`Kick ${user}?`, 'They are removed from the group, and can join again if it is open.', 'Kick', kick),
+      run: () =>
+        openOverlay(
+          <FormDialog title={`Kick ${user}?`} action="Kick" isDangerous submit={kick}>
+            <p>They are removed from the group, and can join again if it is open.</p>
+            <ReasonField />
+          </FormDialog>,
+        ),
     },
     permissions.includes('kick') &&
       user !== ERASED_USER && {
@@ -91,13 +97,14 @@ function actionsOn(client: Client, user: string, { conversation, permissions }: 
 
 function MuteDialog({ group, user }: { group: string; user: string }): ReactElement {
   const client = useClient();
-  const mute = async (minutes: number): Promise<void> => {
-    await moderated(user, minutes > 0 ? client.mute(group, user, minutes * MINUTE_MS) : client.unmute(group, user));
+  const mute = async (minutes: number, reason: string): Promise<void> => {
+    await moderated(user, minutes > 0 ? client.mute(group, user, minutes * MINUTE_MS, { reason }) : client.unmute(group, user));
     showNotice(minutes > 0 ? `${user} is muted.` : `${user} can write again.`);
   };
   return (
-    <FormDialog title={`Mute ${user}`} action="Apply" submit={(fields) => mute(Number(fields('minutes')) || 0)}>
+    <FormDialog title={`Mute ${user}`} action="Apply" submit={(fields) => mute(Number(fields('minutes')) || 0, fields('reason'))}>
       <Choices legend="A muted member can read, but not write in this group." name="minutes" options={MUTES} />
+      <ReasonField />
     </FormDialog>
   );
 }

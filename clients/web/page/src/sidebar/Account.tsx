@@ -24,6 +24,7 @@ const SHORTCUTS = [
   ['↑ or ↓ in the log', 'Select a message; Tab then reaches its actions'],
   ['Esc', 'Cancel, close, or return to the box'],
   ['**bold** *italics* `code`', 'Markdown, also with ``` blocks, > quotes and lists'],
+  ['__粗体__', 'Bold in Chinese, Japanese, Korean or Thai'],
   [':smile:', 'Becomes an emoji when you send it'],
 ];
 

@@ -24,7 +24,7 @@ async function markLastUnread(client: Client, { group, channel }: Listed): Promi
   let { entries } = await client.history(group, channel, { limit: 100 });
   const before = entries[0]?.seq;
   if (before && !entries.some((entry) => isCounted(entry, client))) {
-    ({ entries } = await client.history(group, channel, { before, limit: 100, skipPublications: true }));
+    ({ entries } = await client.history(group, channel, { before, limit: 100, skipPublications: true, skipRemoved: true }));
   }
   const last = (await withoutHidden(client, { group, channel }, entries)).findLast((entry) => isCounted(entry, client));
   if (last) await client.markUnread(group, channel, { epoch: last.position.epoch, seq: last.seq - 1 });

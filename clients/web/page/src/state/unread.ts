@@ -71,7 +71,9 @@ export async function findUnreadStart(client: Client, row: Listed): Promise<numb
   for (let pages = 0; pages < SEARCH_PAGES_MAX && before > read + 1; pages += 1) {
     // If the first page is not enough, the log has many changes.
     const limit = pages > 0 ? PAGE_MAX : Math.min(PAGE_MAX, 2 * unread + 20);
-    const page = await client.history(row.group, row.channel, { before, limit, skipPublications: true, skipReplies: true }).catch(() => undefined);
+    const page = await client
+      .history(row.group, row.channel, { before, limit, skipPublications: true, skipReplies: true, skipRemoved: true })
+      .catch(() => undefined);
     const candidates = page?.entries.filter((entry) => isCounted(entry, client)) ?? [];
     const counted = await withoutHidden(client, row, candidates).catch(() => candidates);
     const first = counted[counted.length - unread];
