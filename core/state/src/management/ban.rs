@@ -192,8 +192,13 @@ fn ban(
     let (version, sent) = last;
     if request.delete_messages_s > 0 {
         let from_ms = now_ms.saturating_sub(u64::from(request.delete_messages_s) * 1_000);
+        // The creator's cleanup is like the app's: the creator cannot be banned, and can end any report by deleting its channel.
+        let moderator = match request.by {
+            Some(actor) if !role::is_creator(view, group.app, group.group, &record, actor)? => Some(actor),
+            _ => None,
+        };
         batch.run(|view, effects| {
-            queue_deletion(view, group, (&targets, request.by), from_ms, version, effects)
+            queue_deletion(view, group, (&targets, moderator), from_ms, version, effects)
         })?;
     }
     if request.is_bulk {
@@ -375,7 +380,7 @@ fn expire(view: &dyn View, now_ms: u64, effects: &mut Effects) -> Outcome {
 fn queue_deletion(
     view: &dyn View,
     group: GroupRef<'_>,
-    (targets, actor): (&[Target<'_>], Option<UserNumber>),
+    (targets, moderator): (&[Target<'_>], Option<UserNumber>),
     from_ms: u64,
     version: u64,
     effects: &mut Effects,
@@ -400,8 +405,8 @@ fn queue_deletion(
             from_ms,
             channels,
         };
-        let delivery = match actor.filter(|_| effects.level().cleans_up_raids()) {
-            Some(actor) => Delivery::DeleteMessagesBy(Box::new(deletion), actor),
+        let delivery = match moderator.filter(|_| effects.level().cleans_up_raids()) {
+            Some(moderator) => Delivery::DeleteMessagesBy(Box::new(deletion), moderator),
             None => Delivery::DeleteMessages(Box::new(deletion)),
         };
         slot.fill(delivery, effects);

@@ -185,7 +185,7 @@ pub enum Delivery {
     /// To each message shard with channels of a group: deletes the recent messages of banned users. From cluster version 4 on.
     #[doc(hidden)]
     DeleteMessages(Box<MessageDeletion>),
-    /// [`Self::DeleteMessages`] with the member who banned the users. From cluster version 5.
+    /// [`Self::DeleteMessages`] with the member who banned the users, if that is not the group's creator. From cluster version 5.
     #[doc(hidden)]
     DeleteMessagesBy(Box<MessageDeletion>, UserNumber),
 }

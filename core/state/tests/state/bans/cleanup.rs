@@ -133,7 +133,13 @@ fn a_ban_frees_a_message_that_raiders_took_to_its_bound_on_changes() {
 fn a_ban_withdraws_only_the_reports_that_raiders_provably_made_alone() {
     let last_raider = 4 + RECORDED_REPORTERS_MAX as u64;
     let mut world = World::at(5, last_raider);
-    for sender in [2, 2, 2, 1] {
+    let rights = Permissions::SEND.with(Permissions::KICK);
+    world
+        .management
+        .reply(&put_role("mod", rights.with(Permissions::DELETE)));
+    world.management.reply(&assign(2, &["mod"]));
+    world.deliver(usize::MAX);
+    for sender in [1, 1, 1, 2] {
         world.send(sender, "hall", "honest", NOW);
     }
     world.send(4, "hall", "recalled spam", NOW);
@@ -146,13 +152,17 @@ fn a_ban_withdraws_only_the_reports_that_raiders_provably_made_alone() {
         world.report(by, seq);
     }
     world.change(4, 5, Change::Recall, NOW);
-    world.ban(4..=last_raider, Some(1));
+    world.ban(4..=last_raider, Some(2));
     world.finish();
     assert_eq!(
         world.queue(),
         [(2, vec![3]), (3, Vec::from_iter(4..24)), (4, vec![4])]
     );
     assert!(!has_text(&world.message, "spam"));
+    // The creator's ban also withdraws reports of the creator's messages.
+    world.ban([3], Some(1));
+    world.finish();
+    assert_eq!(world.queue(), [(3, Vec::from_iter(4..24)), (4, vec![4])]);
 }
 
 #[test]
