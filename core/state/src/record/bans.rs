@@ -75,7 +75,8 @@ pub struct ScanTargetRecord {
     /// The end of a suspension, Unix milliseconds. Later writes stay.
     #[serde(with = "Since::<5>")]
     pub until_ms: Option<u64>,
-    /// The member who banned the user; 0 for the app or the group's creator. The reports of that member's own messages stay.
+    /// The member who banned the user; 0 for the app or the group's creator. Reports of that member's messages, and of
+    /// private or targeted ones, stay.
     #[serde(with = "Since::<5>")]
     pub by: UserNumber,
 }

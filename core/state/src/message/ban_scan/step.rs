@@ -266,13 +266,16 @@ impl Step<'_> {
         let QueuePosition { channel, seq, .. } = key_part(&key, keys::queue_position, "position")?;
         let record: ReportRecord = read_present(&*batch, &keys::report(channel, seq))?;
         self.records += 1 + record.reporters.len();
-        if record.has_all_reporters() && self.is_in_scope(&*batch, channel)? {
+        let log = read::<LogRecord>(&*batch, &keys::log(channel))?;
+        if let Some(log) = log.filter(|log| record.has_all_reporters() && self.scope.contains(&log.info)) {
             let (_, sender) = record.message_sender(&*batch, (channel, seq))?;
+            let is_public = log.private == 0 && record.readers.is_none();
             let mut withdrawn = Vec::new();
             for reporter in &record.reporters {
-                // Otherwise a moderator could end the report of their own message by banning its reporter.
+                // By banning its reporter, a moderator must not end a report that they might not be allowed to close.
                 let target = self.target(&*batch, reporter.number)?;
-                let target = target.filter(|target| target.by != sender || target.by == UserNumber(0));
+                let target =
+                    target.filter(|target| target.by == UserNumber(0) || (is_public && target.by != sender));
                 withdrawn.extend(
                     target
                         .filter(|target| self.withdraws(target, reporter.stamp))

@@ -70,6 +70,13 @@ impl World {
         }))
     }
 
+    fn appoint_moderator(&mut self, number: u64) {
+        let rights = Permissions::KICK.with(Permissions::DELETE);
+        self.management.reply(&put_role("mod", rights));
+        self.management.reply(&assign(number, &["mod"]));
+        self.deliver(usize::MAX);
+    }
+
     fn ban(&mut self, numbers: impl IntoIterator<Item = u64>, by: Option<u64>) {
         for number in numbers {
             bans(&mut self.management, &ban_deleting(number, by, NOW));
@@ -133,12 +140,7 @@ fn a_ban_frees_a_message_that_raiders_took_to_its_bound_on_changes() {
 fn a_ban_withdraws_only_the_reports_that_raiders_provably_made_alone() {
     let last_raider = 4 + RECORDED_REPORTERS_MAX as u64;
     let mut world = World::at(5, last_raider);
-    let rights = Permissions::SEND.with(Permissions::KICK);
-    world
-        .management
-        .reply(&put_role("mod", rights.with(Permissions::DELETE)));
-    world.management.reply(&assign(2, &["mod"]));
-    world.deliver(usize::MAX);
+    world.appoint_moderator(2);
     for sender in [1, 1, 1, 2] {
         world.send(sender, "hall", "honest", NOW);
     }
@@ -163,6 +165,20 @@ fn a_ban_withdraws_only_the_reports_that_raiders_provably_made_alone() {
     world.ban([3], Some(1));
     world.finish();
     assert_eq!(world.queue(), [(3, Vec::from_iter(4..24)), (4, vec![4])]);
+}
+
+#[test]
+fn only_the_app_and_the_creator_withdraw_reports_in_a_private_channel() {
+    for (by, open) in [(None, 0), (Some(1), 0), (Some(2), 1)] {
+        let mut world = World::at(5, 4);
+        world.appoint_moderator(2);
+        world.send(3, "hall", "a threat", NOW);
+        world.report(4, 1);
+        world.management.reply(&set_list("hall", true, &[], &[]));
+        world.ban([4], by);
+        world.finish();
+        assert_eq!(world.queue().len(), open, "{by:?}");
+    }
 }
 
 #[test]
