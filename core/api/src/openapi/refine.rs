@@ -170,7 +170,7 @@ fn limits(schema: &str, field: &str) -> Value {
         |max: usize| json!({"maxLength": max.div_ceil(3) * 4, "pattern": "^[A-Za-z0-9+/_-]*={0,2}$"});
     let key = json!({"type": "string", "minLength": 1, "maxLength": EXPANSION_KEY_BYTES_MAX, "pattern": name()["pattern"]});
     match (schema, field) {
-        (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
+        (_, "by" | "sender" | "creator" | "user" | "channel" | "device") | ("TextCheck", "group") => name(),
         (_, "staff") => line(STAFF_BYTES_MAX),
         (_, "reason") if schema != "NewReport" => text(SANCTION_REASON_BYTES_MAX),
         (_, "place" | "thread") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
@@ -186,7 +186,6 @@ fn limits(schema: &str, field: &str) -> Value {
         (_, "words") => list(WORDS_PER_APP_MAX, word()),
         (_, "word_lists") => list(LISTS_PER_APP_MAX, ascii_name()),
         (_, "hook") => ascii_name(),
-        ("TextCheck", "group") => name(),
         (_, "days") => not_empty(json!({})),
         (_, "permissions") => json!({"items": {"type": "string", "pattern": "^[a-z_]+$"}}),
         (_, "provider") => json!({"pattern": "^[a-z0-9_-]{0,32}$"}),
