@@ -16,12 +16,14 @@ CARD = re.compile(r"\b\d{4}(?:[ -]?\d{4}){3}\b")
 def review(data: dict[str, Any]) -> dict[str, str]:
     """Rejects links of members without a role, and hides card numbers."""
     text, push_text = data.get("text", ""), data["push_text"]
-    texts = [text, push_text, *data["expansion"].values()]
+    texts = [text, push_text, *data["expansion"], *data["expansion"].values()]
     if "text" not in data and not data["content_type"].startswith("image/"):
         return {"action": "reject", "reason": "Send text or a picture."}
     if not data["roles"] and any(map(LINK.search, texts)):
         return {"action": "reject", "reason": "New members may not post links."}
-    if CARD.search(text):
+    if any(map(CARD.search, data["expansion"].values())):
+        return {"action": "reject", "reason": "Do not share card numbers."}
+    if "text" in data and (CARD.search(text) or CARD.search(push_text)):
         return {"action": "rewrite", "text": CARD.sub("[card]", text), "push_text": CARD.sub("[card]", push_text)}
     return {"action": "allow"}
 
