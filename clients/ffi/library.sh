@@ -39,7 +39,8 @@ kind=cdylib
 case $target in *-apple-*) kind=staticlib ;; esac
 # Only the server needs full-text search, and the blob interface on which it is built.
 LIBSQLITE3_FLAGS="$(sed -n 's/^LIBSQLITE3_FLAGS = "\(.*\)"$/\1/p' ../../.cargo/config.toml) -USQLITE_ENABLE_FTS5 -DSQLITE_OMIT_INCRBLOB"
-export LIBSQLITE3_FLAGS
+# SQLite uses neither memory-mapped reads nor sorter threads unless asked to, and the store never asks.
+export LIBSQLITE3_FLAGS="$LIBSQLITE3_FLAGS -DSQLITE_MAX_MMAP_SIZE=0 -DSQLITE_MAX_WORKER_THREADS=0"
 cargo rustc --locked --profile sdk --lib --crate-type "$kind" ${target:+--target "$target"} -- $fold >&2
 
 built="$output/${target:+$target/}sdk"
