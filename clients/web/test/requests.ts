@@ -12,6 +12,7 @@ import {
   isInvalidSeqs,
   isMediaType,
   isName,
+  REASON_BYTES_MAX,
   REPORTS_CURSOR_BYTES_MAX,
   type Rules,
 } from '../src/wire/checks.ts';
@@ -93,9 +94,11 @@ const RULES: Rules = {
   ReadIndexed: ({ index, root_epoch, root_seq, direction }) =>
     index < 1 || index > 3 || !root_epoch !== !root_seq || (index === 1) === !root_seq || typeof direction === 'number',
   ShareReceipts: ({ change }) => change > 2,
-  Ban: ({ delete_messages_s }) => delete_messages_s > 86_400,
+  Kick: ({ reason }) => Buffer.byteLength(reason) > REASON_BYTES_MAX,
+  Mute: ({ reason }) => Buffer.byteLength(reason) > REASON_BYTES_MAX,
+  Ban: ({ delete_messages_s, reason }) => delete_messages_s > 86_400 || Buffer.byteLength(reason) > REASON_BYTES_MAX,
   Search: ({ query, channels, cursor, limit }) => Buffer.byteLength(query) > 256 || !areNames(channels, 50) || Buffer.byteLength(cursor) > 128 || limit > 50,
-  ReadReports: ({ cursor }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX,
+  ReadReports: ({ cursor, reasons }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX || reasons.length > 20,
 };
 
 /** The responses that are checked by their caller, not by the decoder. */

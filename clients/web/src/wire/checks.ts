@@ -19,6 +19,7 @@ const KEY_BYTES_MAX = 32;
 const CURSOR_BYTES_MAX = 16_384;
 const MEMBERS_CURSOR_BYTES_MAX = 512;
 export const REPORTS_CURSOR_BYTES_MAX = 128;
+export const REASON_BYTES_MAX = 512;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 const REACTIONS_MAX = 50;
@@ -40,6 +41,7 @@ const TEXTS: Record<string, number> = {
   message: TEXT_BYTES_MAX,
   next: CURSOR_BYTES_MAX,
   content_type: 64,
+  by: NAME_BYTES_MAX,
   display_name: LINE_BYTES_MAX,
   avatar_url: TEXT_BYTES_MAX,
   data: TEXT_BYTES_MAX,
@@ -133,7 +135,6 @@ const EDGE_RULES: Rules = {
   List: ({ groups, now_s }) => groups.some((group: ListGroup) => throws(() => unpack(group.rows, Number(now_s), levelOf(group)))),
   ListNews: ({ rows, now_s }) => throws(() => unpackUpdates(rows, Number(now_s))),
   Capabilities: ({ requests }) => requests.length > 256,
-  Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((item: Fields) => item['roles'].length > 32),
   Profiles: ({ profiles }) => profiles.length > 64,
   GroupProfile: ({ channels }) => channels.length > 100,
   ProfilesChanged: ({ users, groups }) => users.length > 100 || !areNames(groups, 100),
@@ -141,8 +142,12 @@ const EDGE_RULES: Rules = {
   Skipped: ({ prev, seq, changed }) => seq <= prev || changed.length > 64 || !ascends([0n, ...changed, prev + 1n]),
   Audience: ({ typists }) => typists.length > 3,
   Online: ({ states }) => states.length > 100,
-  Bans: ({ bans }) => bans.length > 200,
-  Reports: ({ reports, next }) => reports.length > 100 || size(next) > REPORTS_CURSOR_BYTES_MAX || reports.some((item: Fields) => item['reasons'].length > 20),
+  Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((item: Fields) => item['roles'].length > 32),
+  Bans: ({ bans }) => bans.length > 200 || bans.some((item: Fields) => size(item['reason']) > REASON_BYTES_MAX),
+  Reports: ({ reports, next }) =>
+    reports.length > 100 ||
+    size(next) > REPORTS_CURSOR_BYTES_MAX ||
+    reports.some((item: Fields) => item['versions'].length > 10 || item['reasons'].length > 20),
   Reactors: ({ users }) => users.length > 100,
   OwnReactions: ({ messages }) => messages.length > SEQS_MAX,
   Receipts: ({ receipts }) => receipts.length > RECEIPTS_MAX,
