@@ -289,9 +289,19 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
   await context.test('follows joins, as the header does', async () => {
     await openMembers(ann);
     await ann.sees('.panel h2', '2 members');
-    await group.api('POST', 'members', { users: ['newcomer'] });
-    // One width awaits the poll. The other stops it, and returns to the window.
-    if (width === PHONE) await ann.page.evaluate(() => Object.defineProperty(document, 'hidden', { value: true }) && dispatchEvent(new Event('focus')));
+    const join = (): Promise<unknown> => group.api('POST', 'members', { users: ['newcomer'] });
+    // One width awaits the poll. The other stops it, and returns to the window while an older count is in flight.
+    if (width === PHONE) {
+      ann.page.once('dialog', (dialog) => join().finally(() => dialog.accept()));
+      await ann.page.evaluate(async () => {
+        Object.defineProperty(document, 'hidden', { value: true });
+        dispatchEvent(new Event('focus'));
+        // Microtasks send the request. Its answer takes a task, which the alert holds back until after the join.
+        for (let turns = 0; turns < 100; turns += 1) await undefined;
+        alert();
+        dispatchEvent(new Event('focus'));
+      });
+    } else await join();
     await Promise.all([ann.sees(COUNT, '3'), ann.sees('.panel h2', '3 members'), ann.sees('.members', 'newcomer')]);
   });
 

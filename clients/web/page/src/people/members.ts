@@ -27,16 +27,22 @@ export function useMemberCount(group: string, isEnabled: boolean): number | unde
   useEffect(() => {
     if (!isEnabled) return;
     const abort = new AbortController();
-    // In an outage a request retries for longer than the interval.
+    // In an outage a request retries for longer than the interval, so only one is in flight.
+    // Its answer may predate a return of the focus, so another one follows it then.
     let isCounting = false;
+    let isDue = false;
     const recount = async (): Promise<void> => {
+      isDue = true;
       if (isCounting) return;
       isCounting = true;
-      // On a failure the last count stays.
-      await client.memberCount(group, abort).then(setCount, () => {});
+      while (isDue && !abort.signal.aborted) {
+        isDue = false;
+        // On a failure the last count stays.
+        await client.memberCount(group, abort).then(setCount, () => {});
+      }
       isCounting = false;
     };
-    const timer = setInterval(() => !document.hidden && client.state.is === 'open' && recount(), interval);
+    const timer = setInterval(() => !isCounting && !document.hidden && client.state.is === 'open' && recount(), interval);
     addEventListener('focus', recount, { signal: abort.signal });
     void recount();
     return () => {
