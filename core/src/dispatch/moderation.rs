@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::moderation::{
-    HookStatus, ModerationChange, ModerationReply, ModerationRequest, Review, Verdict, WordAction,
+    HookStatus, ModerationChange, ModerationReply, ModerationRequest, Review, Verdict, WordAction, WordList,
 };
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{GroupLimits, Refusal, Reply, ReplyResult, Request};
@@ -53,8 +53,8 @@ pub(super) async fn execute(ctx: &Context, request: ModerationRequest) -> ReplyR
             meta.read(|view| {
                 let lists = stored::of_app(view, &app)?.map(|record| record.config.word_lists);
                 let list = lists.into_iter().flatten().find(|list| list.name == name);
-                let words = stored::words(view, &app, &name)?;
-                Ok(ModerationReply::Words(list.map(|list| (list.action, words))))
+                let list = list.map(|info| stored::word_list(view, &app, &info));
+                Ok(ModerationReply::Words(list.transpose()?))
             })?
         }
         ModerationRequest::Change { app, change } => {
@@ -81,13 +81,8 @@ pub(super) async fn execute(ctx: &Context, request: ModerationRequest) -> ReplyR
 async fn commit(ctx: &Context, app: AppId, change: ModerationChange) -> Result<(), Refusal> {
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.require_leader()?;
-    // Not in `apply`, because it depends on this build's Unicode tables.
-    if let ModerationChange::PutWordList { words, .. } = &change
-        && let Some(at) = words.iter().position(|word| !is_matchable(word))
-    {
-        let text =
-            format!("`words[{at}]`: the word is blank or invisible, or has U+FFFD from a wrong encoding");
-        return Err(refused(Code::InvalidField, text));
+    if let ModerationChange::PutWordList { list, .. } = &change {
+        check_entries(list)?;
     }
     let feature = change.feature();
     let command = Command::Meta(MetaCommand::ChangeModeration { app, change });
@@ -103,6 +98,20 @@ async fn commit(ctx: &Context, app: AppId, change: ModerationChange) -> Result<(
         query_peers(ctx, ModerationRequest::AwaitVersion { version }),
     )
     .await;
+    Ok(())
+}
+
+/// Refuses an entry that no text can contain. This is not in `apply`, because it depends on this build's Unicode tables.
+fn check_entries(list: &WordList) -> Result<(), Refusal> {
+    for (field, entries) in list.fields() {
+        let is_unmatchable = |entry: &String| !is_matchable(list.pattern(entry).literal);
+        if let Some(at) = entries.iter().position(is_unmatchable) {
+            let text = format!(
+                "`{field}[{at}]`: the word is blank or invisible, or has U+FFFD from a wrong encoding"
+            );
+            return Err(refused(Code::InvalidField, text));
+        }
+    }
     Ok(())
 }
 

@@ -141,7 +141,7 @@ records! {
     RuleRecord: V3 1;
     ModerationVersionRecord: V4 1;
     AppModerationRecord: V4 1, V5 2;
-    WordListRecord: V4 1;
+    WordListRecord: V4 1, V5 2;
     GroupModerationRecord: V4 1;
     PushProgressRecord: V3 1;
     PushRoundsRecord: V3 1;

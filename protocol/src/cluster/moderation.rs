@@ -16,11 +16,14 @@ use super::spec::Feature;
 use super::{Reply, Request};
 use crate::model::ids::{AppId, GroupId};
 
-/// The maximum number of words in all lists of an app. Every core node holds them in one automaton of a few megabytes.
+/// The maximum number of words and exceptions in all lists of an app. Every core node holds them in automatons of a few megabytes.
 pub const WORDS_PER_APP_MAX: usize = 20_000;
 
-/// The longest word or phrase in bytes: 42 Chinese characters.
+/// The longest word, phrase or exception in bytes: 42 Chinese characters.
 pub const WORD_BYTES_MAX: usize = 128;
+
+/// The characters that can be wildcards. Chinese and Japanese keyboards type the second.
+pub const STARS: [char; 2] = ['*', '＊'];
 
 /// The maximum number of word lists of an app, so that a selection fits into a `u64`.
 pub const LISTS_PER_APP_MAX: usize = 64;
@@ -45,7 +48,60 @@ pub enum WordAction {
     Mask,
 }
 
-/// A word list without its words.
+/// A word list, with its entries as the back end gave them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WordList {
+    pub action: WordAction,
+    pub words: Vec<String>,
+    /// Harmless words and phrases. A word of this list does not count where one of them contains it.
+    #[serde(with = "Since::<5>")]
+    pub exceptions: Vec<String>,
+    /// Whether a star at either end of an entry stands for the rest of a word.
+    #[serde(with = "Since::<5>")]
+    pub wildcards: bool,
+}
+
+/// A word or an exception, split into its wildcards and its literal text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WordPattern<'a> {
+    pub literal: &'a str,
+    pub has_leading_wildcard: bool,
+    pub has_trailing_wildcard: bool,
+}
+
+impl WordList {
+    /// The words and the exceptions, each with the name of its field.
+    pub fn fields(&self) -> [(&'static str, &[String]); 2] {
+        [("words", &self.words), ("exceptions", &self.exceptions)]
+    }
+
+    /// Parses an entry. Only one star at each end is a wildcard, and only if it touches the text.
+    pub fn pattern<'a>(&self, entry: &'a str) -> WordPattern<'a> {
+        let is_literal = |rest: &&str| self.wildcards && !rest.is_empty() && rest.trim() == *rest;
+        let entry = entry.trim();
+        let after_star = entry.strip_prefix(STARS).filter(is_literal);
+        let rest = after_star.unwrap_or(entry);
+        let before_star = rest.strip_suffix(STARS).filter(is_literal);
+        WordPattern {
+            literal: before_star.unwrap_or(rest),
+            has_leading_wildcard: after_star.is_some(),
+            has_trailing_wildcard: before_star.is_some(),
+        }
+    }
+
+    pub fn info(&self, name: String, version: u64) -> WordListInfo {
+        WordListInfo {
+            name,
+            action: self.action,
+            words: self.words.len(),
+            version,
+            exceptions: self.exceptions.len(),
+            wildcards: self.wildcards,
+        }
+    }
+}
+
+/// A word list without its entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WordListInfo {
     pub name: String,
@@ -54,6 +110,18 @@ pub struct WordListInfo {
     pub words: usize,
     /// The log index of its last change.
     pub version: u64,
+    /// The number of exceptions.
+    #[serde(with = "Since::<5>")]
+    pub exceptions: usize,
+    #[serde(with = "Since::<5>")]
+    pub wildcards: bool,
+}
+
+impl WordListInfo {
+    /// Its share of [`WORDS_PER_APP_MAX`].
+    pub fn entries(&self) -> usize {
+        self.words + self.exceptions
+    }
 }
 
 /// A pre-send hook. `Debug` omits the URL and the secret.
@@ -103,8 +171,7 @@ pub enum ModerationChange {
     /// Creates or replaces a word list.
     PutWordList {
         name: String,
-        action: WordAction,
-        words: Vec<String>,
+        list: WordList,
     },
     DeleteWordList {
         name: String,
@@ -131,6 +198,9 @@ impl ModerationChange {
     pub fn feature(&self) -> Feature {
         match self {
             Self::PutHook { hook, .. } if hook.reviews_names => Feature::NAME_REVIEWS,
+            Self::PutWordList { list, .. } if list.wildcards || !list.exceptions.is_empty() => {
+                Feature::WORD_PATTERNS
+            }
             _ => Feature::MODERATION,
         }
     }
@@ -191,7 +261,7 @@ pub enum ModerationReply {
         group: Option<ModerationPolicy>,
     },
     /// Reply to `Words`; `None` if there is no such list.
-    Words(Option<(WordAction, Vec<String>)>),
+    Words(Option<WordList>),
     /// Reply to `Check`.
     Checked {
         /// `None` if the text has no blocked word.

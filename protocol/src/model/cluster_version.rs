@@ -159,6 +159,8 @@ gates! {
     stores_blocker_apps: V5;
     /// Whether a pre-send hook can opt in to the review of names, titles and topics.
     reviews_names: V5;
+    /// Whether word lists can have exceptions and wildcards.
+    stores_word_patterns: V5;
     /// Whether a report keeps a copy of its message, and survives the sender's recall and retention.
     keeps_report_evidence: V5;
     /// Whether sanctions store their actor and reason, and the app can lock a ban.

@@ -9,6 +9,15 @@ fn name() -> String {
     "spam".to_owned()
 }
 
+fn list(action: WordAction) -> WordList {
+    WordList {
+        action,
+        words: vec![name()],
+        exceptions: vec!["spamalot".to_owned()],
+        wildcards: true,
+    }
+}
+
 fn hook() -> Hook {
     Hook {
         name: name(),
@@ -50,8 +59,7 @@ pub fn add(samples: &mut Samples) {
     let changes = vec![
         ModerationChange::PutWordList {
             name: name(),
-            action: WordAction::Mask,
-            words: vec![name()],
+            list: list(WordAction::Mask),
         },
         ModerationChange::DeleteWordList { name: name() },
         ModerationChange::PutHook {
@@ -76,6 +84,8 @@ fn replies() -> Vec<ModerationReply> {
             action,
             words: 2,
             version: 300,
+            exceptions: 1,
+            wildcards: true,
         }],
         hooks: vec![hook()],
         default: policy(),
@@ -96,7 +106,7 @@ fn replies() -> Vec<ModerationReply> {
             app,
             group: Some(policy()),
         },
-        ModerationReply::Words(Some((action, vec![name()]))),
+        ModerationReply::Words(Some(list(action))),
         ModerationReply::Checked {
             action: Some(action),
             text: name(),

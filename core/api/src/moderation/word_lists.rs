@@ -1,9 +1,13 @@
 //! The endpoints that manage word lists, and apply them to a text.
 
+mod warnings;
+
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::moderation::{ModerationChange, ModerationRequest, WordAction};
+use throng_protocol::cluster::moderation::{
+    self, ModerationChange, ModerationRequest, WordAction, WordListInfo,
+};
 use throng_protocol::code::Code;
 use throng_protocol::ids::GroupId;
 use throng_protocol::limits::BODY_BYTES_MAX;
@@ -34,9 +38,15 @@ enum WordListAction {
 #[serde(deny_unknown_fields)]
 pub(super) struct NewWordList {
     action: WordListAction,
-    /// Words and phrases. All lists of an app together have at most 20,000.
+    /// Words and phrases. All lists of an app together have at most 20,000 words and exceptions.
     #[cfg_attr(test, schema(example = json!(["spam", "buy now"])))]
     words: Vec<String>,
+    /// Harmless words and phrases. A word of this list does not count where one of them contains it.
+    /// Default: none. Needs cluster version 5.
+    exceptions: Option<Vec<String>>,
+    /// Whether a `*` at the start or the end of a word or an exception stands for any letters.
+    /// Default: false. Needs cluster version 5.
+    wildcards: Option<bool>,
 }
 
 /// A word list.
@@ -49,18 +59,32 @@ pub(super) struct WordList {
     action: &'static str,
     /// The number of words.
     count: usize,
+    /// The number of exceptions.
+    exception_count: usize,
+    /// Whether a `*` at the start or the end of an entry is a wildcard.
+    wildcards: bool,
     /// The words as they were given; only in the response to a `GET` of one list.
     #[serde(skip_serializing_if = "Option::is_none")]
     words: Option<Vec<String>>,
+    /// The exceptions as they were given; only in the response to a `GET` of one list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exceptions: Option<Vec<String>>,
+    /// Descriptions of entries that are probably mistakes, for a person to read; only in the response to a `PUT`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
-impl WordList {
-    fn new(name: String, action: WordAction, count: usize) -> Self {
+impl From<WordListInfo> for WordList {
+    fn from(info: WordListInfo) -> Self {
         Self {
-            name,
-            action: action_name(action),
-            count,
+            name: info.name,
+            action: action_name(info.action),
+            count: info.words,
+            exception_count: info.exceptions,
+            wildcards: info.wildcards,
             words: None,
+            exceptions: None,
+            warnings: None,
         }
     }
 }
@@ -113,43 +137,41 @@ pub(super) async fn list_word_lists(
     Caller { app }: Caller,
 ) -> Result<Json<WordLists>, ApiError> {
     let lists = read(&api, &app, None).await?.0.word_lists.into_iter();
-    let word_lists = lists
-        .map(|list| WordList::new(list.name, list.action, list.words))
-        .collect();
+    let word_lists = lists.map(WordList::from).collect();
     Ok(Json(WordLists { word_lists }))
 }
 
 /// Create or replace a word list
 ///
-/// It applies wherever a policy selects it. Idempotent.
+/// It applies wherever a policy selects it. It replaces the whole list, including its exceptions. Idempotent.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/moderation/word-lists/{name}",
     request_body = NewWordList,
     responses(
-        (status = OK, description = "The list, without its words", body = WordList),
-        (status = FORBIDDEN, description = "The cluster version is below 4, or the app has 64 lists"),
+        (status = OK, description = "The list with any warnings, and without its words", body = WordList),
+        (status = FORBIDDEN, description = "The cluster version is too low, or the app has 64 lists"),
     ),
 ))]
 pub(super) async fn put_word_list(
     State(api): State<Api>,
-    list: NamedResource,
+    NamedResource { app, name }: NamedResource,
     Input(new): Input<NewWordList>,
 ) -> Result<Json<WordList>, ApiError> {
     let action = match new.action {
         WordListAction::Reject => WordAction::Reject,
         WordListAction::Mask => WordAction::Mask,
     };
-    let name = list.name.clone();
-    let count = new.words.len();
-    let words = new.words;
-    change(
-        &api,
-        &list.app,
-        ModerationChange::PutWordList { name, action, words },
-    )
-    .await?;
-    Ok(Json(WordList::new(list.name, action, count)))
+    let list = moderation::WordList {
+        action,
+        words: new.words,
+        exceptions: new.exceptions.unwrap_or_default(),
+        wildcards: new.wildcards.unwrap_or_default(),
+    };
+    let mut response = WordList::from(list.info(name.clone(), 0));
+    response.warnings = Some(warnings::of(&list));
+    change(&api, &app, ModerationChange::PutWordList { name, list }).await?;
+    Ok(Json(response))
 }
 
 /// Get a word list with its words
@@ -169,10 +191,11 @@ pub(super) async fn get_word_list(
     let app = list.app;
     let name = list.name.clone();
     match api.call(rpc!(ModerationRequest::Words { app, name })).await? {
-        Some((action, words)) => {
-            let mut list = WordList::new(list.name, action, words.len());
-            list.words = Some(words);
-            Ok(Json(list))
+        Some(stored) => {
+            let mut response = WordList::from(stored.info(list.name, 0));
+            response.words = Some(stored.words);
+            response.exceptions = Some(stored.exceptions);
+            Ok(Json(response))
         }
         None => Err(ApiError::new(
             Code::TargetUnknown,

@@ -183,7 +183,7 @@ fn limits(schema: &str, field: &str) -> Value {
         (_, "types") => {
             not_empty(json!({"items": {"type": "string", "pattern": r"^(\*|[a-z]+\.(\*|[a-z_]+))$"}}))
         }
-        (_, "words") => list(WORDS_PER_APP_MAX, word()),
+        (_, "words") | ("NewWordList", "exceptions") => list(WORDS_PER_APP_MAX, word()),
         (_, "word_lists") => list(LISTS_PER_APP_MAX, ascii_name()),
         (_, "hook") => ascii_name(),
         (_, "days") => not_empty(json!({})),

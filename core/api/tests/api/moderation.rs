@@ -4,6 +4,7 @@ mod hooks;
 
 use std::sync::Arc;
 
+use axum::http::StatusCode;
 use serde_json::{Value, json};
 use throng_protocol::cluster::{
     self, Append, AppendChange, Change, GroupRequest, PeerId, REQUEST_LANE, Refusal, Reply, ReplyResult,
@@ -13,11 +14,12 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{
     AppId, ChannelId, ClientMessageId, EdgeId, Epoch, GroupId, NodeId, Position, Seq, UserId, UserNumber,
 };
+use throng_protocol::model::ClusterVersion;
 use throng_protocol::rpc;
 use throng_transport::clock::now_ms;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
-use crate::support::{CLUSTER, TIMEOUT, World};
+use crate::support::{CLUSTER, TIMEOUT, World, assert_error};
 
 const LISTS: &str = "/v1/moderation/word-lists";
 const POLICY: &str = "/v1/moderation/policy";
@@ -200,8 +202,9 @@ async fn a_group_overrides_the_default_policy_until_it_is_deleted() {
     assert_eq!(world.get(&format!("{LISTS}/bad")).await["words"], json!(["scam"]));
     assert_eq!(world.delete(&format!("{LISTS}/bad")).await["existed"], true);
     assert_eq!(check("scam").await["action"], "allow");
-    let left = json!({"word_lists": [{"name": "mild", "action": "mask", "count": 1_001}]});
-    assert_eq!(world.get(LISTS).await, left);
+    let left =
+        json!({"name": "mild", "action": "mask", "count": 1_001, "exception_count": 0, "wildcards": false});
+    assert_eq!(world.get(LISTS).await, json!({"word_lists": [left]}));
     world.delete("/v1/groups/town").await;
     assert_eq!(check("darn").await["action"], "mask");
 
@@ -226,6 +229,53 @@ async fn a_group_overrides_the_default_policy_until_it_is_deleted() {
             .await
             .contains("`url`")
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exceptions_and_wildcards_apply_until_a_put_without_them_replaces_the_list() {
+    let (world, path) = (World::start().await, format!("{LISTS}/mild"));
+    let check = async || {
+        let text = json!({"text": "darned darning"});
+        world.post("/v1/moderation/check", text).await["text"].take()
+    };
+    let mut list =
+        json!({"action": "mask", "words": ["darn*"], "exceptions": ["darning"], "wildcards": true});
+    assert_eq!(world.put(&path, list.clone()).await["warnings"], json!([]));
+    world.put(POLICY, json!({"word_lists": ["mild"]})).await;
+    assert_eq!(check().await, "****** darning");
+    let stored = world.get(&path).await;
+    for field in ["words", "exceptions", "wildcards"] {
+        assert_eq!(stored[field], list[field]);
+    }
+    list["exceptions"] = json!(["darning", "\u{200b}*"]);
+    assert!(
+        world
+            .invalid("PUT", &path, list)
+            .await
+            .contains("`exceptions[1]`")
+    );
+
+    let plain = world
+        .put(&path, json!({"action": "mask", "words": ["darn*"]}))
+        .await;
+    assert!(
+        plain["warnings"][0].to_string().contains("literal star"),
+        "{plain}"
+    );
+    assert_eq!(world.get(&path).await["exceptions"], json!([]));
+    assert_eq!(check().await, "darned darning");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exceptions_and_wildcards_need_cluster_version_5() {
+    let world = World::start_at(tempfile::tempdir().unwrap(), ClusterVersion::V4).await;
+    let path = format!("{LISTS}/mild");
+    let list = |allowed: &[&str], on: bool| json!({"action": "mask", "words": ["darn"], "exceptions": allowed, "wildcards": on});
+    for newer in [list(&["darn it"], false), list(&[], true)] {
+        let response = world.ask("PUT", &path, newer).await;
+        assert_error(&response, StatusCode::FORBIDDEN, "not_supported");
+    }
+    world.put(&path, list(&[], false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -215,9 +215,9 @@ async fn load_app(
 async fn compile(meta: &Replica, app: &AppId, infos: &[WordListInfo]) -> Result<Matcher, Refusal> {
     let (mut lists, mut count) = (Vec::new(), 0);
     for info in infos {
-        let words = meta.read(|view| stored::words(view, app, &info.name))?;
-        count += words.len();
-        lists.push((info.action, words));
+        let list = meta.read(|view| stored::word_list(view, app, info))?;
+        count += list.words.len() + list.exceptions.len();
+        lists.push(list);
     }
     if count <= INLINE_WORDS_MAX {
         return Ok(Matcher::new(&lists));

@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::moderation::{
     AppModeration, HOOKS_PER_APP_MAX, Hook, LISTS_PER_APP_MAX, ModerationChange, ModerationPolicy,
-    OVERRIDES_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX, WordListInfo,
+    OVERRIDES_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX, WordList, WordListInfo,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId};
@@ -36,14 +36,8 @@ pub(super) fn change(
     });
     let mut record = before.clone();
     match change {
-        ModerationChange::PutWordList { name, action, words } => {
-            let list = WordListInfo {
-                name: name.clone(),
-                action: *action,
-                words: words.len(),
-                version: index,
-            };
-            put_list(view, &mut record, list, words, effects)?;
+        ModerationChange::PutWordList { name, list } => {
+            put_list(view, &mut record, list.info(name.clone(), index), list, effects)?;
         }
         ModerationChange::DeleteWordList { name } => {
             record.config.word_lists.retain(|list| list.name != *name);
@@ -101,38 +95,40 @@ fn put_version(version: u64, effects: &mut Effects) {
 fn put_list(
     view: &dyn View,
     record: &mut AppModerationRecord,
-    list: WordListInfo,
-    words: &[String],
+    info: WordListInfo,
+    list: &WordList,
     effects: &mut Effects,
 ) -> Outcome<()> {
     let lists = &mut record.config.word_lists;
-    let others = lists.iter().filter(|other| other.name != list.name);
-    let total = words.len() + others.map(|other| other.words).sum::<usize>();
+    let others = lists.iter().filter(|other| other.name != info.name);
+    let total = info.entries() + others.map(WordListInfo::entries).sum::<usize>();
     if total > WORDS_PER_APP_MAX {
-        let problem = format!("the app's lists would have {total} words; the limit is {WORDS_PER_APP_MAX}");
+        let problem = format!(
+            "the app's lists would have {total} words and exceptions; the limit is {WORDS_PER_APP_MAX}"
+        );
         return Err(invalid("words", &problem));
     }
     let is_invalid =
         |word: &String| !(1..=WORD_BYTES_MAX).contains(&word.len()) || word.contains(char::is_control);
-    if let Some(index) = words.iter().position(is_invalid) {
-        let problem = format!("a word has 1 to {WORD_BYTES_MAX} bytes and no control characters");
-        return Err(invalid(&format!("words[{index}]"), &problem));
+    for (field, entries) in list.fields() {
+        if let Some(index) = entries.iter().position(is_invalid) {
+            let problem = format!("a word has 1 to {WORD_BYTES_MAX} bytes and no control characters");
+            return Err(invalid(&format!("{field}[{index}]"), &problem));
+        }
     }
-    let key = keys::word_list(&record.app, &list.name);
-    match lists.binary_search_by(|other| other.name.cmp(&list.name)) {
+    let key = keys::word_list(&record.app, &info.name);
+    match lists.binary_search_by(|other| other.name.cmp(&info.name)) {
         Ok(index) => {
-            if lists[index].action == list.action
-                && query::moderation::words(view, &record.app, &list.name)? == words
-            {
+            if query::moderation::word_list(view, &record.app, &lists[index])? == *list {
                 return Ok(());
             }
-            lists[index] = list;
+            lists[index] = info;
         }
         Err(_) if lists.len() >= LISTS_PER_APP_MAX => return Err(too_many(LISTS_PER_APP_MAX, "word lists")),
-        Err(index) => lists.insert(index, list),
+        Err(index) => lists.insert(index, info),
     }
-    let words = words.to_vec();
-    effects.put(key, &WordListRecord { words });
+    let (words, exceptions) = (list.words.clone(), list.exceptions.clone());
+    effects.put(key, &WordListRecord { words, exceptions });
     Ok(())
 }
 

@@ -23,11 +23,13 @@ pub struct AppModerationRecord {
     pub overrides: usize,
 }
 
-/// Meta: the words of a list, as the back end gave them. `apply` must not depend on the Unicode version, so it does not normalize them.
+/// Meta: the entries of a list, as the back end gave them. `apply` must not depend on the Unicode version, so it does not normalize them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct WordListRecord {
     pub words: Vec<String>,
+    #[serde(with = "Since::<5>")]
+    pub exceptions: Vec<String>,
 }
 
 /// Meta: a group's own policy.

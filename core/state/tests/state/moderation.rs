@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::AppChange;
 use throng_protocol::cluster::moderation::{
-    Hook, ModerationChange, ModerationPolicy, WORDS_PER_APP_MAX, WordAction,
+    Hook, ModerationChange, ModerationPolicy, WORDS_PER_APP_MAX, WordAction, WordList,
 };
 use throng_protocol::code::Code;
 use throng_protocol::placement::Plane;
@@ -19,8 +19,18 @@ pub fn configure(change: ModerationChange) -> Command {
 }
 
 pub fn put_list(name: &str, words: Vec<String>) -> Command {
-    let (name, action) = (name.to_owned(), WordAction::Mask);
-    configure(ModerationChange::PutWordList { name, action, words })
+    put_patterns(name, words, Vec::new(), false)
+}
+
+pub fn put_patterns(name: &str, words: Vec<String>, exceptions: Vec<String>, wildcards: bool) -> Command {
+    let list = WordList {
+        action: WordAction::Mask,
+        words,
+        exceptions,
+        wildcards,
+    };
+    let name = name.to_owned();
+    configure(ModerationChange::PutWordList { name, list })
 }
 
 pub fn hook(secret: &str) -> Hook {
@@ -55,7 +65,7 @@ pub fn rewritten(original: [u8; 16], write: RewrittenWrite) -> Command {
 }
 
 fn with_app() -> MapView {
-    let mut shard = shard_at(Plane::Meta, 4);
+    let mut shard = shard_at(Plane::Meta, 5);
     shard.reply(&bootstrap(1));
     shard.reply(&put_app(vec![app_key("1", 32)]));
     shard
@@ -77,6 +87,9 @@ fn a_repeated_change_writes_nothing_and_deleting_the_app_removes_everything() {
     let version = |shard: &MapView| query::moderation::version(shard).expect("readable");
     for command in [
         put_list("a", words(2)),
+        put_patterns("a", words(2), words(1), false),
+        put_patterns("a", words(2), words(1), true),
+        put_patterns("a", words(2), vec!["other".to_owned()], true),
         put_list("a", vec!["word0".to_owned(), "other".to_owned()]),
         put_hook("first"),
         set_policy(None, Some(policy())),
@@ -104,11 +117,16 @@ fn a_repeated_change_writes_nothing_and_deleting_the_app_removes_everything() {
 }
 
 #[test]
-fn all_lists_of_an_app_share_the_limit_of_words() {
+fn all_lists_of_an_app_share_the_limit_of_words_and_exceptions() {
     let mut shard = with_app();
     for (name, count) in [("a", WORDS_PER_APP_MAX), ("a", WORDS_PER_APP_MAX - 1), ("b", 1)] {
         assert_eq!(shard.reply(&put_list(name, words(count))), Reply::Done);
     }
+    refused(&mut shard, &put_list("b", words(2)), Code::InvalidField);
+    let with_exception = put_patterns("b", words(1), words(1), false);
+    refused(&mut shard, &with_exception, Code::InvalidField);
+    let exceptions = put_patterns("a", Vec::new(), words(WORDS_PER_APP_MAX - 1), false);
+    assert_eq!(shard.reply(&exceptions), Reply::Done);
     refused(&mut shard, &put_list("b", words(2)), Code::InvalidField);
 }
 

@@ -76,6 +76,11 @@ impl Feature {
     .on_entry();
     pub const NAME_REVIEWS: Self =
         Self::new(ClusterVersion::reviews_names, "`review_names` needs").on_entry();
+    pub const WORD_PATTERNS: Self = Self::new(
+        ClusterVersion::stores_word_patterns,
+        "`exceptions` and `wildcards` need",
+    )
+    .on_entry();
     pub const FILES: Self = Self::new(ClusterVersion::stores_files, "attachments need");
     pub const NOTIFY: Self = Self::new(
         ClusterVersion::stores_notification_settings,

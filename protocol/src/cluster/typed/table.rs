@@ -20,7 +20,7 @@ use crate::cluster::events::{ActiveWebhook, EventsOverview, EventsReply, EventsR
 use crate::cluster::files::{FilesReply, FilesRequest, SignedUpload, SignedUrls, VerifyReport};
 use crate::cluster::inbox::{InboxPage, InboxReply, InboxRequest, JournalPosition, MissedEntries};
 use crate::cluster::moderation::{
-    AppModeration, HookStatus, ModerationPolicy, ModerationReply, ModerationRequest, WordAction,
+    AppModeration, HookStatus, ModerationPolicy, ModerationReply, ModerationRequest, WordAction, WordList,
 };
 use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
 use crate::cluster::placement::ClusterMap;
@@ -359,7 +359,7 @@ signatures! {
 signatures! {
     ModerationRequest => Request = Request::from;
     Read -> (AppModeration, Option<ModerationPolicy>) = boxed!(Moderation, ModerationReply::Read { app, group } => (app, group));
-    Words -> Option<(WordAction, Vec<String>)> = boxed!(Moderation, ModerationReply::Words(list) => list);
+    Words -> Option<WordList> = boxed!(Moderation, ModerationReply::Words(list) => list);
     Change -> () = boxed!(Moderation, ModerationReply::Done => ());
     Check -> (Option<WordAction>, String) = boxed!(Moderation, ModerationReply::Checked { action, text } => (action, text));
     HookStatus -> Vec<(String, HookStatus)> = boxed!(Moderation, ModerationReply::HookStatus(hooks) => hooks);

@@ -1,6 +1,6 @@
 //! Queries of the word lists, pre-send hooks and moderation policies in the meta shard.
 
-use throng_protocol::cluster::moderation::ModerationPolicy;
+use throng_protocol::cluster::moderation::{ModerationPolicy, WordList, WordListInfo};
 use throng_protocol::ids::{AppId, GroupId};
 
 use crate::error::ApplyError;
@@ -26,10 +26,18 @@ pub fn next_app(view: &dyn View, after: Option<&AppId>) -> Result<Option<AppMode
     Ok(scan_values(view, keys::app_moderations_after(after), 1)?.pop())
 }
 
-/// The words of a list; empty if there is no such list.
-pub fn words(view: &dyn View, app: &AppId, name: &str) -> Result<Vec<String>, ApplyError> {
-    let record = read::<WordListRecord>(view, &keys::word_list(app, name))?;
-    Ok(record.map(|record| record.words).unwrap_or_default())
+/// A list with its entries, which are empty if it has been deleted.
+pub fn word_list(view: &dyn View, app: &AppId, info: &WordListInfo) -> Result<WordList, ApplyError> {
+    let record = read::<WordListRecord>(view, &keys::word_list(app, &info.name))?;
+    let (words, exceptions) = record
+        .map(|record| (record.words, record.exceptions))
+        .unwrap_or_default();
+    Ok(WordList {
+        action: info.action,
+        words,
+        exceptions,
+        wildcards: info.wildcards,
+    })
 }
 
 /// A group's own policy.

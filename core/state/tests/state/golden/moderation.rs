@@ -10,7 +10,7 @@ use throng_state::record::{
 
 use super::records::{Sample, of};
 use crate::changes::change;
-use crate::moderation::{configure, hook, policy, put_list, rewritten, set_policy};
+use crate::moderation::{configure, hook, policy, put_patterns, rewritten, set_policy};
 use crate::support::{app, group, message};
 
 pub fn name(change: &ModerationChange) -> &'static str {
@@ -39,7 +39,7 @@ fn full_hook() -> Hook {
 
 pub fn commands() -> Vec<Command> {
     vec![
-        put_list("a", vec!["spam".to_owned()]),
+        put_patterns("a", vec!["spam".to_owned()], vec!["spamalot".to_owned()], true),
         configure(ModerationChange::DeleteWordList { name: "a".to_owned() }),
         configure(ModerationChange::PutHook {
             hook: full_hook(),
@@ -58,6 +58,8 @@ pub fn records() -> Vec<Sample> {
         action,
         words: 2,
         version: 7,
+        exceptions: 1,
+        wildcards: true,
     };
     let config = AppModeration {
         word_lists: vec![list(WordAction::Reject), list(WordAction::Mask)],
@@ -74,6 +76,7 @@ pub fn records() -> Vec<Sample> {
         }),
         of(WordListRecord {
             words: vec!["spam".to_owned()],
+            exceptions: vec!["spamalot".to_owned()],
         }),
         of(GroupModerationRecord {
             group: group("g"),
