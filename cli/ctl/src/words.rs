@@ -1,7 +1,7 @@
 //! `throng ctl words`: an app's word lists and their selection, through the Server API with the key of `cluster.json`.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use hyper::Method;
@@ -13,7 +13,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 
 use super::api::escape_controls;
-use super::bulk::word_file::{WordFile, WordLayout};
+use super::bulk::word_file::{Contents, WordFile, WordLayout};
 use super::events::call;
 
 const LISTS: &str = "/v1/moderation/word-lists";
@@ -29,6 +29,9 @@ pub enum WordsCommand {
     Show {
         /// Name of the list
         name: Option<String>,
+        /// Show the list's exceptions instead of its words
+        #[arg(long, requires = "name")]
+        exceptions: bool,
         #[command(flatten)]
         common: CommonArgs,
     },
@@ -64,6 +67,12 @@ pub struct LoadArgs {
     /// Effect on a text with one of the words
     #[arg(long, value_parser = ["reject", "mask"])]
     action: String,
+    /// File of harmless words and phrases that contain a word of the list, in the same format or with a column `exception`
+    #[arg(long, value_name = "FILE")]
+    exceptions: Option<PathBuf>,
+    /// Let a * at the start or the end of an entry stand for any letters, as in darn* and *heck*
+    #[arg(long)]
+    wildcards: bool,
     #[command(flatten)]
     layout: WordLayout,
     #[command(flatten)]
@@ -96,6 +105,15 @@ struct List {
     count: usize,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     words: Vec<String>,
+    // An older node sends none of the following.
+    #[serde(default)]
+    exception_count: usize,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    exceptions: Vec<String>,
+    #[serde(default)]
+    wildcards: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// The lists and hooks that exist. A policy can also name deleted ones.
@@ -126,14 +144,23 @@ struct DeleteResponse {
 pub async fn run(command: WordsCommand) -> Result<Exit, Failure> {
     match command {
         WordsCommand::Load(args) => load(&args).await?,
-        WordsCommand::Show { name: None, common } => show_all(&common).await?,
+        WordsCommand::Show {
+            name: None, common, ..
+        } => show_all(&common).await?,
         WordsCommand::Show {
             name: Some(name),
+            exceptions,
             common,
         } => {
             let file = ClusterFile::read(&common.cluster)?;
             let list: List = call(&file, Method::GET, &list_path(&name), String::new()).await?;
-            common.print(&json!(list), &list.words);
+            common.print(
+                &json!(list),
+                if exceptions { &list.exceptions } else { &list.words },
+            );
+            if !common.json && (list.wildcards || list.exception_count > 0) {
+                output::note(list.line());
+            }
         }
         WordsCommand::Select(args) => select(&args).await?,
         WordsCommand::Remove { name, common } => {
@@ -152,12 +179,36 @@ pub async fn run(command: WordsCommand) -> Result<Exit, Failure> {
 }
 
 async fn load(args: &LoadArgs) -> Result<(), Failure> {
-    let input = File::open(&args.file).map_err(|error| Failure::io("reading", &args.file, &error))?;
-    let WordFile { words, notes } = WordFile::read(input, &args.layout, &args.file.display().to_string())?;
-    notes.iter().for_each(output::note);
+    let mut warnings = Vec::new();
+    let mut read = |path: &Path, contents| -> Result<Vec<String>, Failure> {
+        let input = File::open(path).map_err(|error| Failure::io("reading", path, &error))?;
+        let location = path.display().to_string();
+        let file = WordFile::read(input, &args.layout, contents, &location)?;
+        let locate = |text: &String| format!("{location}: {text}");
+        file.notes.iter().map(locate).for_each(output::note);
+        warnings.extend(file.warnings.iter().map(locate));
+        Ok(file.words)
+    };
+    let mut body = json!({"action": args.action, "words": read(&args.file, Contents::Words)?});
+    // An older node refuses these fields, so they are sent only on request.
+    if let Some(path) = &args.exceptions {
+        body["exceptions"] = json!(read(path, Contents::Exceptions)?);
+    }
+    if args.wildcards {
+        body["wildcards"] = json!(true);
+    }
     let file = ClusterFile::read(&args.common.cluster)?;
-    let body = json!({"action": args.action, "words": words}).to_string();
-    let list: List = call(&file, Method::PUT, &list_path(&args.name), body).await?;
+    let Inventory { word_lists, .. } = call(&file, Method::GET, LISTS, String::new()).await?;
+    let had_exceptions = |old: &List| old.name == args.name && old.exception_count > 0;
+    if args.exceptions.is_none() && word_lists.iter().any(had_exceptions) {
+        warnings
+            .push("the list's previous exceptions are removed, because --exceptions is missing".to_owned());
+    }
+    let mut list: List = call(&file, Method::PUT, &list_path(&args.name), body.to_string()).await?;
+    list.warnings.append(&mut warnings);
+    for warning in &list.warnings {
+        output::note(format_args!("warning: {}", escape_controls(warning)));
+    }
     let policy: Policy = call(&file, Method::GET, DEFAULT_POLICY, String::new()).await?;
     args.common.print(&json!(list), &[list.line()]);
     if !policy.word_lists.contains(&list.name) {
@@ -245,7 +296,16 @@ impl Inventory {
 impl List {
     fn line(&self) -> String {
         let noun = if self.count == 1 { "word" } else { "words" };
-        format!("{}: {} {noun} to {}", self.name, self.count, self.action)
+        let wildcards = if self.wildcards { ", with wildcards" } else { "" };
+        let exceptions = match self.exception_count {
+            0 => String::new(),
+            1 => "; 1 exception".to_owned(),
+            count => format!("; {count} exceptions"),
+        };
+        format!(
+            "{}: {} {noun} to {}{wildcards}{exceptions}",
+            self.name, self.count, self.action
+        )
     }
 }
 

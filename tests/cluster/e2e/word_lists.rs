@@ -71,6 +71,41 @@ async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
 }
 
 #[test]
+fn a_list_with_exceptions_and_wildcards_loads_again_from_what_is_shown() {
+    let (cluster, dir) = (TempCluster::up(1), tempfile::tempdir().expect("a directory"));
+    let save = |name: &str, text: &str| {
+        let path = dir.path().join(name);
+        fs::write(&path, text).expect("written");
+        path.to_str().expect("UTF-8").to_owned()
+    };
+    let table = save("table.csv", "word,exception\ndarn*,darning\n*heck*,\nTotal,2\n");
+    cluster
+        .ctl_with(
+            "words load mild --action mask --wildcards --exceptions",
+            &[&table, &table],
+        )
+        .prints(0, "mild: 2 words to mask, with wildcards; 1 exception");
+    let before = cluster.ctl("words show mild --json").json();
+    let words = save("words.txt", &cluster.ctl("words show mild").ok());
+    let allowed = save("allowed.txt", &cluster.ctl("words show mild --exceptions").ok());
+
+    let plain = cluster.ctl_with("words load mild --action mask --json", &[&table]);
+    let warnings = plain.json()["warnings"].to_string();
+    for part in ["literal star", "total row", "exceptions are removed"] {
+        assert!(
+            warnings.contains(part) && plain.stderr.contains(part),
+            "{warnings}"
+        );
+    }
+
+    let load = "words load mild --action mask --lines --wildcards --exceptions";
+    cluster
+        .ctl_with(load, &[&allowed, &words])
+        .prints(0, "mild: 2 words");
+    assert_eq!(cluster.ctl("words show mild --json").json(), before);
+}
+
+#[test]
 fn the_manual_shows_the_hook_that_is_tested() {
     let block = format!(
         "```python\n{}```",

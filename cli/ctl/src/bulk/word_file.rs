@@ -21,6 +21,18 @@ const HEADER_ROWS: usize = 10;
 const HEADINGS: &str = "word words keyword keywords term terms phrase phrases badword badwords blockedword blockedwords \
     词 词语 敏感词 关键词 屏蔽词 违禁词 敏感詞 關鍵詞 単語 ngワード 禁止ワード 단어 금칙어 слово слова стопслово стопслова wort mot palabra palavra";
 
+/// The same for a column of exceptions. A file of exceptions that has none of them uses those of words.
+const EXCEPTION_HEADINGS: &str = "exception exceptions allowed allowedwords allowlist whitelist 例外 例外词 白名单 白名單 除外ワード 예외 \
+    исключение исключения ausnahme ausnahmen excepción excepciones exceção exceções";
+
+/// The labels of a total row besides those of [`cell::is_total`], in lower case and separated by commas.
+const TOTALS: &str = "sum,count,subtotal,total count,total words,total result,summe,anzahl,ergebnis,gesamtergebnis,gesamtsumme,insgesamt,\
+    total général,total general,total geral,somme,suma,soma,totale,totale complessivo,totaal,summa,razem,celkem,toplam,genel toplam,jumlah,\
+    tổng,tổng cộng,итог,итого,общий итог,всего,разом,總計,総計,小计,小計,共计,共計,总数,總數,汇总,集計,합계,총계,총합계,المجموع,الإجمالي,รวม";
+
+/// Labels that count only before a number, as in `共 4 个`.
+const COUNT_PREFIXES: [&str; 5] = ["共", "计", "計", "全", "총"];
+
 /// Characters that separate the words of a file with a single line, besides the CSV delimiter.
 const SEPARATORS: [char; 4] = ['，', '、', '；', '|'];
 
@@ -38,6 +50,14 @@ pub struct WordLayout {
     lines: bool,
 }
 
+/// The part of a list that a file has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contents {
+    Words,
+    /// The file may be empty, and need not have the heading of `--column`.
+    Exceptions,
+}
+
 /// The words of a file.
 #[derive(Debug, Default)]
 pub struct WordFile {
@@ -45,6 +65,8 @@ pub struct WordFile {
     pub words: Vec<String>,
     /// The assumptions made, for the operator to check.
     pub notes: Vec<String>,
+    /// The rows that look like totals.
+    pub warnings: Vec<String>,
 }
 
 /// A non-empty row, with trimmed cells.
@@ -62,6 +84,20 @@ impl Row {
             .filter(|cell| !cell.is_empty())
     }
 
+    /// Whether it is the label of a total, alone or with numbers: `Total`, `Summe;4` or `合计：4 个`.
+    fn is_total(&self) -> bool {
+        let mut values = self.values();
+        let first = values.next().unwrap_or_default().to_lowercase();
+        let label = first.split(char::is_numeric).next().unwrap_or_default();
+        let has_number = label.len() < first.len();
+        let label = label.trim_matches(|c: char| c.is_whitespace() || ":：=(（".contains(c));
+        let is_label = cell::is_total(label)
+            || TOTALS.split(',').any(|total| total == label)
+            || (has_number && COUNT_PREFIXES.contains(&label));
+        is_label
+            && values.all(|value| value.starts_with(char::is_numeric) || !value.contains(char::is_alphabetic))
+    }
+
     /// The start of its values, for a message.
     fn excerpt(&self) -> String {
         let values = self.values().collect::<Vec<_>>().join(", ");
@@ -77,16 +113,73 @@ impl Row {
     }
 }
 
+/// The heading of the column to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Heading<'a> {
+    Named(&'a str),
+    Words,
+    Exceptions,
+}
+
+impl<'a> Heading<'a> {
+    fn new(rows: &[Row], args: &'a WordLayout, contents: Contents) -> Self {
+        let named = args.column.as_deref().map(Self::Named);
+        let is_present = |heading: &Self| {
+            let mut cells = rows.iter().take(HEADER_ROWS).flat_map(Row::values);
+            cells.any(|cell| heading.matches(cell))
+        };
+        let chosen = match contents {
+            Contents::Words => named,
+            Contents::Exceptions => [Some(Self::Exceptions), named]
+                .into_iter()
+                .flatten()
+                .find(is_present),
+        };
+        chosen.unwrap_or(Self::Words)
+    }
+
+    fn matches(self, cell: &str) -> bool {
+        let folded = layout::fold(cell);
+        match self {
+            Self::Named(name) => folded == layout::fold(name),
+            Self::Words => HEADINGS.split(' ').any(|heading| heading == folded),
+            Self::Exceptions => EXCEPTION_HEADINGS.split(' ').any(|heading| heading == folded),
+        }
+    }
+}
+
 impl WordFile {
     /// `location` names the input in messages.
-    pub fn read(input: impl Read, args: &WordLayout, location: &str) -> Result<Self, Failure> {
-        let rows = read_rows(&decode(input, location)?, args.lines, location)?;
+    pub fn read(
+        input: impl Read,
+        args: &WordLayout,
+        contents: Contents,
+        location: &str,
+    ) -> Result<Self, Failure> {
+        let mut rows = read_rows(&decode(input, location)?, args.lines, location)?;
         let mut file = Self::default();
         let cells = if args.lines || args.no_header {
             all_cells(&rows)
         } else {
-            file.select(&rows, args.column.as_deref(), location)?
+            while rows.len() > 1
+                && let Some(total) = rows.pop_if(|row| row.is_total())
+            {
+                file.warn_of_skipped_total(&total);
+            }
+            let mut cells = file.select(&rows, Heading::new(&rows, args, contents), location)?;
+            // A spreadsheet's total of a single column has no label.
+            let count = cells.len().saturating_sub(1);
+            if let Some((total, _)) = cells.pop_if(|(_, word)| count > 1 && *word == count.to_string()) {
+                file.warn_of_skipped_total(total);
+            }
+            cells
         };
+        if let Some((row, _)) = cells.iter().find(|(row, _)| row.is_total()) {
+            let (line, text) = (row.line, row.excerpt());
+            file.warnings.push(format!(
+                "line {line} looks like a total row, but is loaded: {text:?}"
+            ));
+        }
         let mut seen = BTreeSet::new();
         for &(row, word) in &cells {
             if let Some((message, next)) = problem(word, args.lines) {
@@ -96,7 +189,7 @@ impl WordFile {
                 file.words.push(word.to_owned());
             }
         }
-        if cells.is_empty() {
+        if cells.is_empty() && contents == Contents::Words {
             let next = "check the file; `throng ctl words remove` removes a list";
             return Err(Failure::usage("the file has no words", location, next));
         }
@@ -107,29 +200,35 @@ impl WordFile {
         Ok(file)
     }
 
+    fn warn_of_skipped_total(&mut self, row: &Row) {
+        let (line, text) = (row.line, row.excerpt());
+        self.warnings.push(format!(
+            "line {line} is skipped as a total row: {text:?}; if it is a word, move it up"
+        ));
+    }
+
     /// The cells below the header, or all cells of a plain list.
     fn select<'a>(
         &mut self,
         rows: &'a [Row],
-        column: Option<&str>,
+        heading: Heading<'_>,
         location: &str,
     ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
-        let is_heading = |cell: &String| match column {
-            Some(column) => layout::fold(cell) == layout::fold(column),
-            None => HEADINGS.split(' ').any(|heading| heading == layout::fold(cell)),
-        };
         // In a table, a row with one value is a title.
-        let is_table = rows.last().is_some_and(|row| row.values().count() > 1);
+        let is_wide = |row: &Row| row.values().count() > 1;
+        let is_joint_header =
+            |row: &Row| is_wide(row) && row.values().any(|cell| Heading::Exceptions.matches(cell));
+        let is_table = rows.last().is_some_and(is_wide) || rows.iter().take(HEADER_ROWS).any(is_joint_header);
         let mut leading = rows.iter().take(HEADER_ROWS).enumerate();
         let found = leading.find_map(|(at, row)| {
-            let index = row.cells.iter().position(is_heading)?;
-            (!is_table || row.values().count() > 1).then_some((at, index))
+            let index = row.cells.iter().position(|cell| heading.matches(cell))?;
+            (!is_table || is_wide(row)).then_some((at, index))
         });
         let Some((at, index)) = found.filter(|_| rows.len() > 1) else {
-            return self.without_header(rows, column.is_some(), location);
+            return self.without_header(rows, heading, location);
         };
         let header = &rows[at];
-        if column.is_none() && !are_titles(rows, at, is_table) {
+        if !matches!(heading, Heading::Named(_)) && !are_titles(rows, at, is_table) {
             let message = "this row looks like a header, but the rows above it look like words";
             let next = "if it is the header, pass --column HEADING; if every row is a word, pass --no-header";
             return Err(header.error(location, message, next));
@@ -153,6 +252,8 @@ impl WordFile {
                 .any(|cell| !cell.is_empty());
             match row.cells.get(index) {
                 Some(word) if !word.is_empty() && !is_split => cells.push((row, word.as_str())),
+                // In one table with the words, most rows have no exception.
+                _ if heading == Heading::Exceptions && !is_split => {}
                 _ => {
                     let next = "correct the row; put a phrase that contains the separator in quotes";
                     return Err(row.error(
@@ -169,26 +270,20 @@ impl WordFile {
     fn without_header<'a>(
         &mut self,
         rows: &'a [Row],
-        needs_header: bool,
+        heading: Heading<'_>,
         location: &str,
     ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
         let wide = rows.iter().find(|row| row.values().count() > 1);
         match (rows, wide) {
             ([], _) => Ok(Vec::new()),
-            ([first, ..], _) if needs_header => {
+            ([first, ..], _) if matches!(heading, Heading::Named(_)) => {
                 Err(first.error(location, "no words are below that heading", "check --column"))
             }
-            ([only], _)
-                if only
-                    .values()
-                    .any(|cell| HEADINGS.split(' ').any(|heading| heading == layout::fold(cell))) =>
-            {
-                Err(only.error(
-                    location,
-                    "the file has only a header",
-                    "if these are words, pass --no-header",
-                ))
-            }
+            ([only], _) if only.values().any(|cell| heading.matches(cell)) => Err(only.error(
+                location,
+                "the file has only a header",
+                "if these are words, pass --no-header",
+            )),
             ([only], _) => {
                 let words = only
                     .values()
@@ -331,7 +426,7 @@ mod tests {
     const WORDS: [&str; 4] = ["spam", "傻瓜", "дурак", "buy now"];
 
     fn read(bytes: &[u8]) -> Result<Vec<String>, String> {
-        let file = WordFile::read(bytes, &WordLayout::default(), "words.csv");
+        let file = WordFile::read(bytes, &WordLayout::default(), Contents::Words, "words.csv");
         file.map(|file| file.words).map_err(|failure| failure.to_string())
     }
 
@@ -353,6 +448,62 @@ mod tests {
                 assert_eq!(read(bytes).unwrap(), WORDS, "{text}");
             }
         }
+    }
+
+    #[test]
+    fn a_total_row_is_skipped_at_the_end_and_always_causes_a_warning() {
+        let read = |text: &str, lines| {
+            let layout = WordLayout {
+                lines,
+                ..WordLayout::default()
+            };
+            WordFile::read(text.as_bytes(), &layout, Contents::Words, "words.csv").unwrap()
+        };
+        let list = "spam\n傻瓜\nдурак\nbuy now\n";
+        let table = "id;word;hits\n1;spam;2\n2;傻瓜;0\n3;дурак;1\n4;buy now;1\n";
+        for (rows, totals) in [
+            (
+                list,
+                "Total|\nTOTAL: 4 words|Total,4|Grand Total (4)|Итого\t4|合计：4|共 4 个|합계|4",
+            ),
+            (
+                table,
+                "Total;;4|Gesamtergebnis;4;1.234,5|;Total général;4|総計;-;4 件\n;;",
+            ),
+        ] {
+            for total in totals.split('|') {
+                let file = read(&format!("{rows}{total}"), false);
+                assert_eq!(file.words, WORDS, "{total}");
+                assert!(file.warnings[0].contains("skipped as a total row"), "{total}");
+            }
+        }
+        for (text, lines) in [("spam\ntotal\nscam\n", false), ("spam\nscam\ntotal\n", true)] {
+            let file = read(text, lines);
+            assert_eq!(file.words.len(), 3);
+            assert!(file.warnings[0].contains("but is loaded"), "{text}");
+        }
+        for last in ["total loser,a", "total*,1", "共,1", "88,1", "total,insult"] {
+            let file = read(&format!("word,kind\nspam,a\nscam,b\n{last}"), false);
+            assert_eq!((file.words.len(), file.warnings.len()), (3, 0), "{last}");
+        }
+    }
+
+    #[test]
+    fn exceptions_are_in_their_own_column_or_else_in_that_of_words() {
+        let layout = WordLayout {
+            column: Some("Begriff".to_owned()),
+            ..WordLayout::default()
+        };
+        let read = |text: &str| WordFile::read(text.as_bytes(), &layout, Contents::Exceptions, "allowed.csv");
+        for text in [
+            "darning\nばかり\n",
+            "word,note\ndarning,\nばかり,common\n",
+            "Begriff\ndarning\nばかり\nSumme\n",
+            "Our list;\nBegriff;Exceptions\ndarn*;darning\nばか;ばかり\nspam;\nscam\n",
+        ] {
+            assert_eq!(read(text).unwrap().words, ["darning", "ばかり"], "{text}");
+        }
+        assert!(read("").unwrap().words.is_empty());
     }
 
     #[test]
