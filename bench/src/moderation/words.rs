@@ -30,7 +30,7 @@ const TEXTS: usize = 1_000;
 /// A message has whole sentences up to at least this size, which gives it about the 256 bytes of the other benchmarks.
 const TEXT_BYTES_MIN: usize = 220;
 
-/// One message in this many ends with a listed word.
+/// One message in this many ends with one of the words.
 const MATCH_ONE_IN: u32 = 50;
 
 const SENTENCES: [&str; 8] = [
@@ -75,7 +75,7 @@ pub async fn run(args: &ModerationArgs, cluster: &Cluster, findings: &mut Findin
     let texts: Arc<[Bytes]> = (0..TEXTS).map(|_| text(&words, &mut random)).collect();
     let factory = cluster.factory(1)?;
     let group = Group::create(cluster, &factory, "words", args.senders).await?;
-    let list = json!({"action": "mask", "words": words});
+    let list = list(&words);
     cluster
         .api
         .request(Method::PUT, "moderation/word-lists/bench", list)
@@ -152,6 +152,21 @@ fn words(count: usize, random: &mut StdRng) -> Vec<String> {
         ));
     }
     words.into_iter().collect()
+}
+
+/// A list with as many entries as there are words. Of every ten, three have wildcards, and one is an exception that contains another.
+fn list(words: &[String]) -> Value {
+    let (mut blocked, mut exceptions) = (Vec::new(), Vec::new());
+    for (index, word) in words.iter().enumerate() {
+        match index % 10 {
+            6 => blocked.push(format!("{word}*")),
+            7 => blocked.push(format!("*{word}")),
+            8 => blocked.push(format!("*{word}*")),
+            9 => exceptions.push(format!("{}{word}", words[index - 1])),
+            _ => blocked.push(word.clone()),
+        }
+    }
+    json!({"action": "mask", "words": blocked, "exceptions": exceptions, "wildcards": true})
 }
 
 fn text(words: &[String], random: &mut StdRng) -> Bytes {
