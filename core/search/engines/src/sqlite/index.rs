@@ -25,11 +25,15 @@ const TRIM_ROWS_MAX: usize = 1_000;
 const MERGE_PAGES: i64 = 128;
 const MERGES_PER_STEP: usize = 4;
 
-/// A high `automerge` rewrites each term less often. The other two options keep [`purge`] from stalling.
+/// The page cache of a connection, and that of the one which is writing. A merge that overflows it writes and reads its pages repeatedly.
+const CACHE_KIB: u32 = 512;
+const WRITE_CACHE_KIB: u32 = 4096;
+
+/// A high `automerge`, below `crisismerge`, rewrites each term less often. The other two options keep [`purge`] from stalling.
 /// `removed_ms` is the first removal since a purge last started. While one runs, `purging_ms` is the first removal that it covers.
 const SCHEMA: &str = "
     CREATE VIRTUAL TABLE terms USING fts5(text, content='', contentless_delete=1, tokenize='ascii tokenchars ''#''');
-    INSERT INTO terms(terms, rank) VALUES ('automerge', 8), ('usermerge', 2), ('deletemerge', 0);
+    INSERT INTO terms(terms, rank) VALUES ('automerge', 16), ('crisismerge', 32), ('usermerge', 2), ('deletemerge', 0);
     CREATE TABLE messages(id INTEGER PRIMARY KEY, channel INTEGER, seq INTEGER, ts INTEGER, UNIQUE(channel, seq));
     CREATE TABLE watermarks(channel BLOB PRIMARY KEY, watermark BLOB) WITHOUT ROWID;
     CREATE TABLE purge(removed_ms INTEGER, purging_ms INTEGER);
@@ -46,13 +50,25 @@ pub(super) fn create(db: Connection) -> rusqlite::Result<Connection> {
 
 /// Returns whether the file has this format. Only checkpoints fsync, so a power failure may undo the last transactions, but each as a whole.
 pub(super) fn configure(db: &Connection) -> rusqlite::Result<bool> {
-    db.execute_batch(
+    db.execute_batch(&format!(
         "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY;
-         PRAGMA cache_size = -512; PRAGMA journal_size_limit = 4194304;",
-    )?;
+         PRAGMA cache_size = -{CACHE_KIB}; PRAGMA journal_size_limit = 4194304;"
+    ))?;
     db.query_row("PRAGMA user_version", [], |row| {
         Ok(row.get::<_, i64>(0)? == FORMAT)
     })
+}
+
+/// Runs a write with the larger cache. There is one writer, so memory does not grow with the number of indexes.
+pub(super) fn with_write_cache<T>(
+    db: &Connection,
+    work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+) -> rusqlite::Result<T> {
+    let resize = |kib: u32| db.execute_batch(&format!("PRAGMA cache_size = -{kib}"));
+    resize(WRITE_CACHE_KIB)?;
+    let result = work(db);
+    let restored = resize(CACHE_KIB);
+    result.and_then(|value| restored.map(|()| value))
 }
 
 pub(super) fn watermarks(

@@ -118,7 +118,7 @@ impl Store {
             }
         }
         let connection = connection.ok_or_else(|| lost_error("it does not exist"))?;
-        let result = work(&connection);
+        let result = index::with_write_cache(&connection, work);
         connections.push((shard, connection));
         result.map_err(classify)
     }
