@@ -52,7 +52,7 @@ const LIMITS: [(&str, f64, bool); 8] = [
 
 /// A text, the queries that find it, and one that does not.
 const VECTORS: [(&str, &[&str], &str); 6] = [
-    ("明天去北京开会", &["北京", "京", "开会 明天"], "京北"),
+    ("明天，去北京开会", &["北京", "京", "開會 明天"], "天去"),
     (
         "東京タワーへ行きます",
         &["タワー", "ﾀﾜｰ", "東京", "行き"],

@@ -17,6 +17,9 @@ const LETTERS: &[u8] =
 /// The Han characters in use: a literate reader's.
 const CHARACTERS: usize = 3_500;
 
+/// The characters that search takes for others. The naive tokenizer does not, so the text has none of them.
+const VARIANTS: &str = include_str!("../../../core/search/src/text/simplified.txt");
+
 pub struct Vocabulary {
     english: Vec<String>,
     chinese: Vec<String>,
@@ -31,13 +34,14 @@ impl Vocabulary {
     pub fn new(random: &mut StdRng) -> Self {
         let [mut english, mut chinese]: [Vec<String>; 2] =
             [ENGLISH, CHINESE].map(|words| words.split(' ').map(str::to_owned).collect());
+        let distinct = ('\u{4e00}'..).filter(|character| !VARIANTS.contains(*character));
+        let han: Vec<char> = distinct.take(CHARACTERS).collect();
         while english.len() < WORDS {
             let letters = 0..random.random_range(4..=10_usize);
             let letters = letters.map(|_| char::from(LETTERS[random.random_range(0..LETTERS.len())]));
             english.push(letters.collect());
             let characters = 0..[1, 2, 2, 2, 2, 3][random.random_range(0..6_usize)];
-            let characters = characters.map(|_| 0x4e00 + zipf(CHARACTERS, random) as u32);
-            chinese.push(characters.filter_map(char::from_u32).collect());
+            chinese.push(characters.map(|_| han[zipf(CHARACTERS, random)]).collect());
         }
         Self { english, chinese }
     }
@@ -61,9 +65,11 @@ impl Vocabulary {
     }
 }
 
-/// The terms of a generated text, each between spaces, so that a word or phrase occurs if it is a substring.
+/// The terms of a generated text, each between spaces, so that a word or phrase occurs if it is a substring. A comma between two
+/// Han characters is a term too.
 pub fn terms(text: &str) -> String {
     let mut terms = String::from(" ");
+    let mut has_comma = false;
     for character in text.chars().chain([' ']) {
         if character.is_ascii_alphanumeric() {
             terms.push(character.to_ascii_lowercase());
@@ -73,8 +79,12 @@ pub fn terms(text: &str) -> String {
             terms.push(' ');
         }
         if character.is_alphabetic() {
+            if has_comma && terms.trim_end().ends_with(|last: char| !last.is_ascii()) {
+                terms.push_str("， ");
+            }
             terms.extend([character, ' ']);
         }
+        has_comma = character == '，' || has_comma && character == ' ';
     }
     terms
 }

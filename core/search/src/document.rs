@@ -3,6 +3,7 @@
 use throng_protocol::cluster::{Entry, EntryKind, Hole};
 
 use crate::Document;
+use crate::text::Source;
 
 /// Bounds the work of indexing a message, and of matching it again.
 const BODY_BYTES_MAX: usize = 16 * 1024;
@@ -15,10 +16,7 @@ impl Document {
         if entry.kind != EntryKind::Message || entry.hole != Hole::None || is_targeted {
             return None;
         }
-        let content_type = options.map_or(String::new(), |options| options.content_type.to_ascii_lowercase());
-        let is_text = content_type.is_empty() || content_type.starts_with("text/");
-        let body = str::from_utf8(&entry.body).ok().filter(|_| is_text);
-        let body = body.map(|body| body[..body.floor_char_boundary(BODY_BYTES_MAX)].to_owned());
+        let body = body_texts(options.map_or("", |options| &options.content_type), &entry.body);
         let files = entry.annotations.iter().flat_map(|item| &item.attachments);
         let names: Vec<String> = files.map(|file| file.name.clone()).collect();
         Some(Self {
@@ -29,6 +27,20 @@ impl Document {
             texts: body.into_iter().chain(names).collect(),
         })
     }
+}
+
+/// A text, or the string values of JSON. A body without a content type may be either, and one of a custom type may be JSON.
+pub(crate) fn body_texts(content_type: &str, body: &[u8]) -> Vec<String> {
+    let Ok(text) = str::from_utf8(body) else {
+        return Vec::new();
+    };
+    if !content_type.to_ascii_lowercase().starts_with("text/") {
+        let values = Source::detect(body).string_values(BODY_BYTES_MAX);
+        if !values.is_empty() || !content_type.is_empty() {
+            return values;
+        }
+    }
+    vec![text[..text.floor_char_boundary(BODY_BYTES_MAX)].to_owned()]
 }
 
 #[cfg(test)]
@@ -76,6 +88,8 @@ mod tests {
         assert_eq!(texts(|entry, _| entry.body = vec![0xff].into()).unwrap(), "a.pdf");
         let long = texts(|entry, _| entry.body = "字".repeat(6_000).into());
         assert_eq!(long, Some("字".repeat(5_461) + "|a.pdf"));
+        let long = texts(|entry, _| entry.body = format!("[\"{}\", \"b\"]", "字".repeat(6_000)).into());
+        assert_eq!(long, Some("字".repeat(5_460) + "|a.pdf"));
         assert_eq!(texts(|entry, _| entry.kind = EntryKind::Modify), None);
         assert_eq!(texts(|entry, _| entry.hole = Hole::Recalled), None);
         assert_eq!(

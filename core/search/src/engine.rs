@@ -129,7 +129,7 @@ pub struct Document {
     pub ts: Ts,
     pub sender: UserNumber,
     pub has_attachment: bool,
-    /// The body, if it is text, and the file names. The engine tokenizes them, outside the node's runtime.
+    /// The body's text or JSON strings, and the file names. The engine tokenizes them, outside the node's runtime.
     pub texts: Vec<String>,
 }
 

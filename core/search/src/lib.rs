@@ -1,4 +1,4 @@
-//! The tokenizer and the query language of search, and the interface of its engines. The crate is pure.
+//! The text normalizer, the tokenizer and the query language of search, and the interface of its engines. The crate is pure.
 //!
 //! An index only proposes positions. The shard rereads each message and matches it again, so a stale index can miss a message, but cannot
 //! show a removed one.
@@ -6,10 +6,13 @@
 mod document;
 mod engine;
 mod query;
+#[cfg(test)]
+mod tests;
+pub mod text;
 mod tokenizer;
 
 pub use engine::{
     Batch, Call, Candidate, Document, Engine, EngineError, Lookup, Scope, Selection, Update, Usage,
 };
 pub use query::{Query, QueryError};
-pub use tokenizer::terms;
+pub use tokenizer::{terms, tokenize};

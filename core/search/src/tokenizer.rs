@@ -1,26 +1,64 @@
 //! The tokenizer of all engines. Indexes store its output, so a change to it needs a new index format in each engine.
 
-use unicode_normalization::UnicodeNormalization as _;
-use unicode_normalization::char::{decompose_compatible, is_combining_mark};
+use std::collections::BTreeSet;
+
+use crate::text::{HALF_SPACE, fold, is_arabic_letter, is_mark};
 
 /// Longer terms are cut, in messages and queries alike.
 const TERM_CHARS_MAX: usize = 64;
 
-/// The terms of some texts, joined by spaces. The term `¶`, which no query has, keeps a phrase from spanning two texts.
+/// The term for punctuation between two standalone characters, which keeps a word from spanning it.
+const BREAK: &str = " ·";
+
+/// The forms of the Arabic article, and the particles that Hebrew joins to a word.
+#[rustfmt::skip]
+const PROCLITICS: [&str; 28] = [
+    "ال", "وال", "بال", "كال", "فال", "لل", "ولل", "وبال",
+    "ה", "ו", "ב", "כ", "ל", "מ", "ש", "וה", "וב", "ול", "ומ", "וש", "שה", "שב", "של", "שמ", "מה", "ומה", "כש", "כשה",
+];
+
+/// Shorter terms have no stem, and shorter stems do not count: most would be unrelated words.
+const STEMMED_CHARS_MIN: usize = 4;
+const STEM_CHARS_MIN: usize = 2;
+
+/// The terms of some texts and then their variants, joined by spaces. The term `¶`, which no query has, keeps a phrase within one text.
+///
+/// A variant is a word without its proclitic, or without its half-spaces. It only adds to the term as written, and a query has none, so a
+/// wrong guess cannot hide a message.
 pub fn terms(texts: &[String]) -> String {
-    let mut each: Vec<String> = texts.iter().map(|text| tokenize(text)).collect();
+    let mut each = Vec::new();
+    let mut variants = BTreeSet::new();
+    for text in texts {
+        let folded = fold(text);
+        let terms = split(&folded);
+        if !folded.is_ascii() {
+            variants.extend(terms.split(' ').flat_map(stems).map(str::to_owned));
+            let words = folded.split(|character| character != HALF_SPACE && !is_arabic_letter(character));
+            let compounds = words.filter(|word| word.contains(HALF_SPACE));
+            variants.extend(compounds.map(|word| split(&word.replace(HALF_SPACE, ""))));
+        }
+        each.push(terms);
+    }
+    each.extend(variants);
     each.retain(|terms| !terms.is_empty());
     each.join(" ¶ ")
 }
 
-/// The terms of one text, joined by spaces.
-pub(crate) fn tokenize(text: &str) -> String {
-    let mut terms = String::with_capacity(text.len());
+/// The terms of one text, joined by spaces, without variants.
+pub fn tokenize(text: &str) -> String {
+    split(&fold(text))
+}
+
+fn split(folded: &str) -> String {
+    let mut terms = String::with_capacity(folded.len());
     // The characters of the current term, and whether a letter continues it.
     let mut length = 0;
     let mut is_word = false;
-    for character in fold(text).chars() {
-        if character.is_ascii() || !is_combining_mark(character) {
+    // Whether the last term is standalone, and whether more than spaces have followed it.
+    let mut was_single = false;
+    let mut has_break = false;
+    for character in folded.chars() {
+        if character.is_ascii() || !is_mark(character) {
             let is_single = is_standalone(character);
             let is_letter = !is_single && character.is_alphanumeric();
             if !(is_word && is_letter) {
@@ -28,8 +66,13 @@ pub(crate) fn tokenize(text: &str) -> String {
             }
             is_word = is_letter;
             if !is_single && !is_letter {
+                has_break |= character != ' ';
                 continue;
             }
+            if was_single && has_break && is_single {
+                terms.push_str(BREAK);
+            }
+            (was_single, has_break) = (is_single, false);
         } else if length == 0 {
             continue;
         }
@@ -42,6 +85,17 @@ pub(crate) fn tokenize(text: &str) -> String {
         }
     }
     terms
+}
+
+/// A term without each proclitic that it may begin with.
+fn stems(term: &str) -> impl Iterator<Item = &str> {
+    let may_have_stem = term.starts_with(|first| matches!(first, '\u{5d0}'..='\u{6ff}'))
+        && term.chars().count() >= STEMMED_CHARS_MIN;
+    let proclitics = if may_have_stem { PROCLITICS.as_slice() } else { &[] };
+    let stems = proclitics
+        .iter()
+        .filter_map(|proclitic| term.strip_prefix(proclitic));
+    stems.filter(|stem| stem.chars().count() >= STEM_CHARS_MIN)
 }
 
 /// Whether a character is a term of its own: an emoji, or a letter of a script that needs a dictionary to find its words.
@@ -57,84 +111,9 @@ pub(crate) fn is_standalone(character: char) -> bool {
     }
 }
 
-/// NFKC in lower case, without accents and invisible characters.
-fn fold(text: &str) -> String {
-    let mut folded = String::with_capacity(text.len());
-    let mut may_compose = false;
-    for character in text.chars() {
-        match character {
-            // Fast paths without a table: ASCII, Han and Hangul.
-            '\0'..='\x7f' | '\u{4e00}'..='\u{9fff}' | '\u{ac00}'..='\u{d7a3}' => {
-                folded.push(character.to_ascii_lowercase());
-            }
-            // Its decomposition, `TM`, would join the word before it.
-            '™' => folded.push(' '),
-            _ => decompose_compatible(character, |part| {
-                for lower in part.to_lowercase().filter(|lower| !is_ignored(*lower)) {
-                    // Hangul jamo compose like marks.
-                    may_compose |= is_combining_mark(lower) || ('\u{1100}'..='\u{11ff}').contains(&lower);
-                    match lower {
-                        'ß' => folded.push_str("ss"),
-                        'æ' => folded.push_str("ae"),
-                        'œ' => folded.push_str("oe"),
-                        'ς' => folded.push('σ'),
-                        'ø' => folded.push('o'),
-                        'ł' => folded.push('l'),
-                        'đ' => folded.push('d'),
-                        'ı' => folded.push('i'),
-                        _ => folded.push(lower),
-                    }
-                }
-            }),
-        }
-    }
-    match may_compose {
-        true => folded.chars().nfc().collect(),
-        false => folded,
-    }
-}
-
-fn is_ignored(character: char) -> bool {
-    match u32::from(character) {
-        // Accents, Hebrew and Arabic vowel points, and decorations.
-        0x300..=0x6ff | 0x1ab0..=0x1aff | 0x1dc0..=0x1dff | 0x20d0..=0x20ff
-            if is_combining_mark(character) =>
-        {
-            true
-        }
-        // The soft hyphen, the Arabic tatweel, fillers, zero-width characters, bidirectional controls, variation selectors and tags.
-        0xad | 0x61c | 0x640 | 0x115f | 0x1160 | 0x17b4 | 0x17b5 | 0x180b..=0x180f | 0x200b..=0x200f => true,
-        0x202a..=0x202e | 0x2060..=0x206f | 0xfe00..=0xfe0f | 0xfeff | 0xe0000..=0xe0fff => true,
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn texts_are_folded_and_split() {
-        for (text, expected) in [
-            ("Hello, WORLD!\0report_v2.pdf", "hello world report v2 pdf"),
-            ("我用iPhone搜索。", "我 用 iphone 搜 索"),
-            ("ｶﾞｲﾄﾞ・ガイドです", "ガ イ ド ガ イ ド で す"),
-            ("한국어 \u{1112}\u{1161}\u{11ab}", "한 국 어 한"),
-            ("Ёлка ПРИВЕ\u{301}Т ΟΔΌΣ οδός", "елка привет οδοσ οδοσ"),
-            (
-                "İSTANBUL ılık Straße Łódź Œuvre™",
-                "istanbul ilik strasse lodz oeuvre",
-            ),
-            ("ที่นี่ हिन्दी", "ที่ นี่ हिन्दी"),
-            ("שָׁלוֹם كَتَبَ", "שלום كتب"),
-            ("Ｆｕｌｌ　１２ ﬁn", "full 12 fin"),
-            ("in\u{200b}vis\u{ad}ible ok👍❤\u{fe0f}", "invisible ok 👍 ❤"),
-            ("¶ §c1 \u{3099}", "c1"),
-            ("é".repeat(65).as_str(), "e".repeat(64).as_str()),
-        ] {
-            assert_eq!(tokenize(text), expected);
-        }
-    }
 
     #[test]
     fn no_character_yields_the_syntax_of_an_engine() {

@@ -57,12 +57,15 @@ const EXEMPT: &[(&str, &str)] = &[
 /// The third-party crates that a pure package may use: none performs IO.
 const VENDORS: &[&str] = &[
     "bytes",
+    "caseless",
     "crc32fast",
     "flatbuffers",
+    "icu_properties",
     "postcard",
     // Its only IO is in `ring::rand::`, which is banned by name.
     "ring",
     "serde",
+    "serde_json",
     "serde_with",
     "sha2",
     "smallvec",

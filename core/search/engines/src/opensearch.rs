@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use url::Url;
 
 /// The end of the alias. Change it with the mappings or the tokenizer.
-const FORMAT: &str = "v1";
+const FORMAT: &str = "v2";
 
 /// The timeout of a request, with all its parts. It is below `index.gc_deletes` (60 s), for which a deleted document's version fences an older batch.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -93,7 +93,7 @@ async fn check_lookups(engine: &dyn Engine) -> Result<(), EngineError> {
         "Lunch or tea",
         "tea or lunch",
         "北京大学|menu.pdf",
-        "南京 lunchtime",
+        "南京，北 lunchtime الكتاب",
         "c1 s1 a",
     ];
     // The channels have equal timestamps, and are written against the order of their cursors.
@@ -107,7 +107,8 @@ async fn check_lookups(engine: &dyn Engine) -> Result<(), EngineError> {
         engine.write(SHARD, batch).await?;
     }
     for text in
-        "|lunch|tea OR lunch|\"or tea\"|lun*|tea*|京|北京|京北|\"学 menu\"|pdf|§c1|§s1|NEAR(a)".split('|')
+        "|lunch|tea OR lunch|\"or tea\"|lun*|tea*|京|北京|京北|京，北|كتاب|\"学 menu\"|pdf|§c1|§s1|NEAR(a)"
+            .split('|')
     {
         let query = Query::parse(text).unwrap();
         let matches = |seq: &u64| query.matches(&document(*seq, texts[*seq as usize - 1]).texts);

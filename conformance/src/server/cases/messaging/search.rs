@@ -117,9 +117,11 @@ fn queries(t: &Scene) -> Check {
     post("tea", "application/json")?;
     let (a, b) = (&post("Café Straße report_v2.pdf", "")?, &post("ＴＥＡ or café", "")?);
     let (c, d) = (&post("我们去北京👍", "")?, &post("Привет, teapot 東京タワー北", "text/markdown")?);
-    let rows: [(&str, &[&Frame]); 13] = [
+    let (e, f) = (&post(r#"{"note": "menu\nnoodles \u958b\u6703"}"#, "application/json")?, &post("马上，海边见 الكتاب", "")?);
+    let rows: [(&str, &[&Frame]); 19] = [
         ("tea*", &[b, d]), ("CAFE", &[a, b]), ("strasse cafe", &[a]), ("v2", &[a]), ("\"cafe strasse\"", &[a]), ("“strasse cafe”", &[]),
-        ("\"or cafe", &[b]), ("strasse OR tea", &[]), ("-tea", &[b]), ("京", &[c, d]), ("北京", &[c]), ("👍", &[c]), ("привет タワー", &[d]),
+        ("\"or cafe", &[b]), ("strasse OR tea", &[]), ("-tea", &[b]), ("京", &[c, d]), ("北京", &[c]), ("👍", &[c]), ("привет たわー", &[d]),
+        ("noodles", &[e]), ("note", &[]), ("开会", &[e]), ("海边", &[f]), ("上海", &[]), ("كتاب", &[f]),
     ];
     rows.into_iter().try_for_each(|(query, acks)| finds(t, &t.owner, &search(query), acks))
 }

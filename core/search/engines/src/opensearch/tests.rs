@@ -66,6 +66,16 @@ fn large_batch() -> Batch {
 }
 
 #[tokio::test]
+async fn an_index_of_an_older_or_newer_build_is_lost() {
+    for (format, is_lost) in [("v1", true), (FORMAT, false), ("v999", true)] {
+        let aliases = json!({"test-shard-7": {"aliases": {format!("test-shard-7-{format}"): {}}}});
+        let (engine, _) = served_by(move |_| (200, aliases.to_string())).await;
+        let opened = engine.open(SHARD, false).await;
+        assert_eq!(matches!(opened, Err(EngineError::Lost(_))), is_lost, "{format}");
+    }
+}
+
+#[tokio::test]
 async fn a_request_above_a_size_limit_is_split_and_the_limit_is_remembered() {
     for (status, limit, whole) in [
         (413, 40_000, 10),

@@ -15,7 +15,7 @@ use throng_protocol::limits::SEARCH_PREFIX_CHARS_MIN;
 use throng_search::{Batch, Candidate, Document, Lookup, Scope, Selection, Update, Usage};
 
 /// The version of the schema and the tokenizer. A file of another version is rebuilt.
-const FORMAT: i64 = 2;
+const FORMAT: i64 = 3;
 const PAGE_BYTES: u64 = 4096;
 /// The low bits of a row id number the messages of one millisecond.
 const SLOT_BITS: u32 = 21;

@@ -8,19 +8,20 @@ use std::ops::Range;
 use serde::de::IgnoredAny;
 
 /// Stands for invalid UTF-8, as in clients, and for JSON's syntax. No word has it, so no match includes it.
-pub(super) const BARRIER: char = char::REPLACEMENT_CHARACTER;
+pub const BARRIER: char = char::REPLACEMENT_CHARACTER;
 
 /// The length of `\uXXXX`.
 const UNIT_BYTES: usize = 6;
 
 /// A body and its format.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Source<'a> {
+pub struct Source<'a> {
     pub bytes: &'a [u8],
     is_json: bool,
 }
 
 impl<'a> Source<'a> {
+    /// A text that is not read as JSON.
     pub fn plain(bytes: &'a [u8]) -> Self {
         Self {
             bytes,
@@ -28,7 +29,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// A bare number or `true` is plain text.
+    /// A JSON object, array or string, or else plain text. A bare number or `true` is plain text.
     pub fn detect(bytes: &'a [u8]) -> Self {
         let document = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
         let is_json = matches!(document.trim_ascii_start().first(), Some(b'{' | b'[' | b'"'))
@@ -38,8 +39,34 @@ impl<'a> Source<'a> {
 
     /// Visits the characters in order. Their ranges cover all bytes.
     pub fn for_each(self, visit: &mut dyn FnMut(char, Range<usize>)) {
+        self.characters()
+            .for_each(|(character, bytes)| visit(character, bytes));
+    }
+
+    /// The strings in the first `bytes_max` bytes of a JSON document, without its keys. Plain text has none.
+    pub(crate) fn string_values(self, bytes_max: usize) -> Vec<String> {
+        let mut values = Vec::new();
+        let mut open: Option<String> = None;
+        for (character, bytes) in self
+            .characters()
+            .take_while(|(_, bytes)| self.is_json && bytes.end <= bytes_max)
+        {
+            match (self.bytes[bytes.start], &mut open) {
+                (b'"', None) => open = Some(String::new()),
+                (b'"', Some(_)) => values.extend(open.take()),
+                (_, Some(value)) => value.push(character),
+                (b':', None) => drop(values.pop()),
+                (_, None) => {}
+            }
+        }
+        values.extend(open);
+        values
+    }
+
+    pub(super) fn characters(self) -> impl Iterator<Item = (char, Range<usize>)> {
         let (mut at, mut is_text) = (0, !self.is_json);
-        while let Some(&byte) = self.bytes.get(at) {
+        std::iter::from_fn(move || {
+            let byte = *self.bytes.get(at)?;
             let rest = &self.bytes[at..];
             let (character, length) = match byte {
                 b'"' if self.is_json => {
@@ -51,9 +78,9 @@ impl<'a> Source<'a> {
                 0..=0x7f => (char::from(byte), 1),
                 _ => utf8(rest),
             };
-            visit(character, at..at + length);
             at += length;
-        }
+            Some((character, at - length..at))
+        })
     }
 
     /// The character at a backslash, and its length.
@@ -67,7 +94,8 @@ impl<'a> Source<'a> {
         }
         match rest.get(1).filter(|_| self.is_json) {
             None => ('\\', 1),
-            Some(b'n' | b'r' | b't' | b'f') => (' ', 2),
+            Some(b'n' | b'r' | b'f') => ('\n', 2),
+            Some(b't') => ('\t', 2),
             Some(b'b') => ('\u{8}', 2),
             Some(other) => (char::from(*other), 2),
         }
