@@ -62,7 +62,14 @@ function emoji() {
   return JSON.stringify(groups.map(({ name, emojis }) => ({ name, emoji: usable(emojis) })));
 }
 
-/** The licences of the packages that the files contain. */
+/** The cluster's table of Chinese characters, whose comments are its notice. */
+function simplified() {
+  const lines = readFileSync('../../core/search/src/text/simplified.txt', 'utf8').trim().split('\n');
+  const pairs = lines.filter((line) => !line.startsWith('#')).flatMap((line) => line.split(' ').map((pair) => [...pair]));
+  return { pairs, notice: `simplified.json\n\n${lines.flatMap((line) => /^# (.*)/.exec(line)?.[1] ?? []).join('\n')}\n` };
+}
+
+/** The licences of the packages and the data that the files contain. */
 function licences(inputs) {
   const bundled = inputs.flatMap((path) => /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(path)?.[1] ?? []);
   const notice = (name) => {
@@ -72,6 +79,7 @@ function licences(inputs) {
   return [...new Set([...bundled, 'emojibase-data', 'unicode-emoji-json'])]
     .sort()
     .map(notice)
+    .concat(simplified().notice)
     .join(`\n${'-'.repeat(80)}\n\n`);
 }
 
@@ -91,6 +99,7 @@ export async function pageFiles() {
     'service-worker.js': serviceWorker.outputFiles[0].contents,
     'app.css': styles.outputFiles[0].contents,
     'emoji.json': emoji(),
+    'simplified.json': JSON.stringify(simplified().pairs),
     'licenses.txt': licences(Object.keys(app.metafile.inputs)),
   };
 }

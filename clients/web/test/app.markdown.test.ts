@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { type Emoji, searchEmoji, withEmoji } from '../page/src/content/emoji.ts';
 import { parse, plainOf } from '../page/src/content/markdown.ts';
 import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
-import { asTyped, matchesIn, patternsOf } from '../page/src/content/terms.ts';
+import { asTyped, loadSimplified, matchesIn, patternsOf, searchedTexts } from '../page/src/content/terms.ts';
 import { cleanVideo } from '../page/src/content/video.ts';
 import { fileSizeOf } from '../page/src/format.ts';
 
@@ -128,20 +128,21 @@ test('emoji are found by short code and keyword, and short codes in prose are re
   assert.equal(withEmoji(`好:smile: **:+1::heart:**${literal}`, all), `好😄 **👍❤️**${literal}`);
 });
 
-test('matches are found as the cluster finds them', () => {
-  for (const [query, text, expected] of [
-    ['CAFE strasse', 'Cafe\u0301, cafés, Straße', 'Cafe\u0301|Straße'],
-    ['abc ガス', 'ＡＢＣ ｶﾞｽ カス', 'ＡＢＣ|ｶﾞｽ'],
-    ['北京 서울 🎉', '北方的北京 서울에🎉', '北京|서울|🎉'],
-    ['“b c” c ', 'b a b, c', 'b, c'],
-    ['v2.pdf rep', 'report_v2.pdf', 'report|v2.pdf'],
-    ['"rep', 'report rep', 'rep'],
-    ['(OR re', 'or report', 'or'],
-    ['שלום елка', 'שָׁלוֹם Ёл\u00adка', 'שָׁלוֹם|Ёл\u00adка'],
-  ] as const) {
-    const found = matchesIn(text, patternsOf(asTyped(query))).map(({ start, end }) => text.slice(start, end));
+test('matches are found as the cluster finds them', async (t) => {
+  const vectors = JSON.parse(readFileSync('../../core/search/vectors.json', 'utf8'));
+  t.mock.method(globalThis, 'fetch', async (path: string) => new Response(readFileSync(`page/dist${path}`, 'utf8')));
+  for (const [text, terms] of vectors.terms.rows) assert.equal(patternsOf(`"${text}"`)[0]?.terms.join(' '), terms);
+  for (const [contentType, body, texts] of vectors.bodies.rows) assert.deepEqual(searchedTexts(contentType, body), texts);
+  for (const [query, text, expected] of vectors.queries.rows) {
+    await loadSimplified(query, t.signal);
+    const found = matchesIn(text, patternsOf(query)).map(({ start, end }) => text.slice(start, end));
     assert.equal(found.join('|'), expected, query);
   }
+});
+
+test('the word that is being typed is a prefix, unless it is quoted or short', () => {
+  const isPrefix = (query: string): boolean | undefined => patternsOf(asTyped(query)).at(-1)?.isPrefix;
+  assert.deepEqual(['v2.pdf rep', 'rep ', '"rep', '(OR re', '北京'].map(isPrefix), [true, false, false, false, false]);
 });
 
 test('a file size has a unit that fits any number', () => {

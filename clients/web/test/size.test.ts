@@ -67,7 +67,7 @@ async function exercise(sdk: typeof import('../src/index.ts') & typeof import('.
 }
 
 test('the web app is small', () => {
-  const lazy = ['emoji.json', 'licenses.txt'];
+  const lazy = ['emoji.json', 'licenses.txt', 'simplified.json'];
   const files = readdirSync('page/dist').filter((file) => !lazy.includes(file));
   const bytes = files.reduce((sum, file) => sum + gzipSync(readFileSync(join('page/dist', file))).length, 0);
   console.log(`${bytes} bytes in ${files.join(', ')}`);

@@ -65,6 +65,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     page_file!("/icon.svg", "image/svg+xml", "icon.svg"),
     page_file!("/manifest.json", "application/manifest+json", "manifest.json"),
     page_file!("/emoji.json", "application/json", "emoji.json"),
+    page_file!("/simplified.json", "application/json", "simplified.json"),
     page_file!("/licenses.txt", TEXT, "licenses.txt"),
 ];
 

@@ -14,7 +14,7 @@ import { applyEdits, directionOf, plainOf } from './markdown.ts';
 import { matchNames } from './mentions.ts';
 import { Thumbnail } from './Picture.tsx';
 import { isPicture } from './pictures.ts';
-import { matchesIn, type Pattern } from './terms.ts';
+import { matchesIn, type Pattern, searchedTexts } from './terms.ts';
 
 const SUMMARY_CHARS = 300;
 /** The characters that a search result shows before its match. */
@@ -103,8 +103,8 @@ export function Excerpt({ conversation, entry, channelLabel, patterns, to = rout
   const marked = useMemo(() => {
     if (!patterns) return undefined;
     const names = entry.annotations?.attachments?.map(({ name }) => name).filter((name) => name !== summary) ?? [];
-    // The source has the matches that lie in markup or beyond the summary.
-    const body = mark(summary, patterns) ?? (isText(entry.contentType) ? mark(entry.text, patterns) : undefined);
+    // The source has the matches that lie in markup, in JSON or beyond the summary.
+    const body = mark(summary, patterns) ?? mark(searchedTexts(entry.contentType, entry.text).join(' · '), patterns);
     const files = names.map((name, index) => ({ index, text: mark(name, patterns) ?? (index === 0 && name) }));
     return { body, files: files.filter(({ text }) => text) };
   }, [entry, summary, patterns]);

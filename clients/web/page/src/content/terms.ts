@@ -1,10 +1,20 @@
 // The cluster's tokenizer and query language (`core/search`), with offsets. It returns whole messages, so the app finds the matches again.
+// `core/search/vectors.json` tests both.
 
 /** A character with the marks that compose with it, including half-width voicing marks and the parts of a Hangul syllable. */
 const CLUSTER = /.(?:\p{M}|[\uff9e\uff9f\u1160-\u11ff])*/gsu;
 /** Accents, vowel points and invisible characters. Other marks, such as those of kana, make another letter. */
-const IGNORED = /(?=\p{M})[\u0300-\u06ff\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff]|[\p{DI}\u0640]/gu;
-const FOLDED: Record<string, string> = { ß: 'ss', ς: 'σ', ø: 'o', ł: 'l', đ: 'd', ı: 'i', æ: 'ae', œ: 'oe' };
+const IGNORED = /(?=\p{M})[\u0300-\u06ff\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff\ufe20-\ufe2f\u093c]|[\p{DI}\u0640]/gu;
+/** Pairs of a letter and what stands for it: in Latin, Greek and Hebrew, in Arabic, and the modifier apostrophe. */
+const FOLDED = new Map(
+  'øo łl đd æae œoe ςσ ךכ םמ ןנ ףפ ץצ \u0671\u0627 \u06a9\u0643 \u0649\u064a \u06cc\u064a \u0629\u0647 \u06c1\u0647 \u06d5\u0647 \u02bc-'
+    .split(' ')
+    .map((pair) => [pair[0], pair.slice(1)]),
+);
+/** The Persian half-space. */
+const HALF_SPACE = /(?<=[\u0620-\u06ff])\u200c/g;
+/** The forms of the Arabic article, and the particles that Hebrew joins to a word. */
+const PROCLITICS = 'ال وال بال كال فال لل ولل وبال ה ו ב כ ל מ ש וה וב ול ומ וש שה שב של שמ מה ומה כש כשה'.split(' ');
 /** The letters of scripts without spaces. Like emoji, each is a term of its own. */
 const SINGLE = /^(?=[\p{L}\p{N}])[\u0e00-\u0eff\u1000-\u109f\u1100-\u11ff\u1780-\u17ff\u3000-\u9fff\uac00-\ud7a3\uf900-\ufaff\u{20000}-\u{3ffff}]/u;
 const EMOJI = /^[\u231a-\u23ff\u2600-\u27bf\u2b00-\u2bff\u{1f000}-\u{1faff}]/u;
@@ -26,19 +36,46 @@ export interface Pattern {
 
 const isSingle = (char: string): boolean => SINGLE.test(char) || EMOJI.test(char);
 
-function fold(text: string): string {
-  const plain = text.replace('™', ' ').normalize('NFKD').toLowerCase().replace(IGNORED, '');
-  return plain.replace(/[ßςøłđıæœ]/g, (char) => FOLDED[char] ?? char).normalize();
+/** The simplified forms of Chinese characters, once they are loaded. */
+let simplified = new Map<string, string>();
+
+/** The table is large, so only a query in Chinese loads it. If that fails, the matches in the other script stay unmarked. */
+export async function loadSimplified(query: string, signal: AbortSignal): Promise<void> {
+  if (simplified.size > 0 || !/\p{sc=Han}/u.test(query)) return;
+  const pairs = fetch('/simplified.json', { signal }).then((response) => response.json());
+  simplified = new Map(await pairs.catch(() => simplified));
 }
 
-function termsOf(text: string): Term[] {
+const simplify = (term: string): string => simplified.get(term) ?? term;
+
+function fold(text: string): string {
+  // Through upper case and back is full case folding, except for `ς`.
+  const plain = text.replace('™', ' ').normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replace(IGNORED, '');
+  return plain
+    .replace(/./g, (char) => FOLDED.get(char) ?? char)
+    .replace(/[\u0660-\u0669\u06f0-\u06f9]/g, (digit) => `${digit.charCodeAt(0) % 16}`)
+    .replace(/[\u30a1-\u30f6\u30fd]/g, (katakana) => String.fromCharCode(katakana.charCodeAt(0) - 0x60))
+    .normalize();
+}
+
+/** A term, and the term without each proclitic that it may begin with. */
+const formsOf = (term: string): string[] => [
+  term,
+  ...PROCLITICS.filter((start) => term.startsWith(start) && term.length >= Math.max(4, start.length + 2)).map((start) => term.slice(start.length)),
+];
+
+/** The term `·` stands for punctuation between two singles. */
+function termsOf(text: string, splitsHalfSpaces = true): Term[] {
   const terms: Term[] = [];
   let open: Term | undefined;
-  for (const { 0: cluster, index: start } of text.matchAll(CLUSTER)) {
+  let hasBreak = false;
+  for (const { 0: cluster, index: start } of (splitsHalfSpaces ? text.replace(HALF_SPACE, ' ') : text).matchAll(CLUSTER)) {
     const end = start + cluster.length;
     for (const char of fold(cluster).match(CLUSTER) ?? []) {
       const isAlone = isSingle(char);
+      if (isAlone && hasBreak && isSingle(terms.at(-1)?.text ?? '')) terms.push({ text: '·', start, end });
       if (isAlone) terms.push({ text: char, start, end });
+      hasBreak = !isAlone && (hasBreak || char[0] !== ' ');
       if (isAlone || !/^[\p{L}\p{N}]/u.test(char)) open = undefined;
       else if (open) Object.assign(open, { text: open.text.length < TERM_CHARS_MAX ? open.text + char : open.text, end });
       else {
@@ -69,15 +106,36 @@ export const asTyped = (query: string): string => (/[\p{L}\p{N}\p{M}]$/u.test(qu
 
 /** The parts of a text that match, in order and without overlaps. */
 export function matchesIn(text: string, patterns: readonly Pattern[]): Span[] {
-  const all = patterns.length > 0 ? termsOf(text) : [];
+  const readings = patterns.length > 0 ? [termsOf(text)] : [];
+  if (text.includes('\u200c')) readings.push(termsOf(text, false));
+  const found = readings.flatMap((all) =>
+    all.flatMap(({ start, text: first }, index) =>
+      patterns.flatMap(({ terms, isPrefix }) => {
+        const isMatch = (term: string, offset: number): boolean =>
+          (terms[1] ? [all[index + offset]?.text ?? ''] : formsOf(first)).some((form) =>
+            isPrefix ? form.startsWith(term) : simplify(form) === simplify(term),
+          );
+        return terms.every(isMatch) ? { start, end: (all[index + terms.length - 1] as Term).end } : [];
+      }),
+    ),
+  );
   const spans: Span[] = [];
-  for (const [index, { start, text: first }] of all.entries()) {
-    for (const { terms, isPrefix } of patterns) {
-      if (!terms.every((term, offset) => (isPrefix ? first.startsWith(term) : all[index + offset]?.text === term))) continue;
-      const [last, { end }] = [spans.at(-1), all[index + terms.length - 1] as Term];
-      if (last && start <= last.end) last.end = Math.max(last.end, end);
-      else spans.push({ start, end });
-    }
+  for (const span of found.sort((a, b) => a.start - b.start)) {
+    const last = spans.at(-1);
+    if (last && span.start <= last.end) last.end = Math.max(last.end, span.end);
+    else spans.push(span);
   }
   return spans;
+}
+
+/** What the cluster searches of a body: its text, or the string values of JSON. */
+export function searchedTexts(contentType: string, body: string): string[] {
+  if (/^text\//i.test(contentType)) return [body];
+  const values: string[] = [];
+  try {
+    JSON.parse(body, (_, value) => typeof value === 'string' && values.push(value));
+  } catch {
+    // It is not JSON.
+  }
+  return values.length > 0 || contentType ? values : [body];
 }

@@ -2,7 +2,7 @@
 import type { Client, SearchPage, SearchQuery } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect, useRef, useState } from 'react';
-import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
+import { asTyped, hasShortPrefix, loadSimplified, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
 import { describe, explain } from '../errors.ts';
 import { byteLength } from '../format.ts';
 import { resolveNames } from '../people/PeopleField.tsx';
@@ -39,6 +39,7 @@ async function extend(client: Client, group: string, form: Form, previous: Searc
     until: form.to ? new Date(`${form.to}T24:00`) : undefined,
     hasAttachment: form.hasAttachment,
   };
+  await loadSimplified(form.text, signal);
   let all = previous;
   do {
     const page = await client.search(group, { ...query, cursor: all.next, limit: PAGE_SIZE, signal });
