@@ -8,7 +8,7 @@ const SEPARATOR = ';\\\n';
 /** The last field of a table as it was released. Later ones are optional in its type, because programs may construct it. Decoding sets all. */
 const LAST_REQUIRED = {
   ...{ Entry: 'qualities', Rights: 'muted_until_ms', Send: 'silent', History: 'skip_publications', Kick: 'user', Mute: 'until_ms', ReadFiles: 'seq' },
-  ...{ Ban: 'delete_messages_s', BannedUser: 'until_ms', ReadReports: 'cursor', ReportedMessage: 'reasons' },
+  ...{ Ban: 'delete_messages_s', BannedUser: 'until_ms', ReadReports: 'cursor', ReportedMessage: 'reasons', RegisterDevice: 'hide_previews' },
 };
 
 /** The text of schema.ts. */

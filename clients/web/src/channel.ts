@@ -7,7 +7,7 @@ import type { Client } from './client.ts';
 import { notify, stable } from './collections.ts';
 import { codeName, ThrongError } from './errors.ts';
 import { changes, expansion, SEQS_MAX } from './history.ts';
-import { type Body, type ChannelId, type Entry, entriesOf, isGone, isOnlyInThread, type Position } from './model.ts';
+import { type Body, type ChannelId, type Entry, entriesOf, isGone, isOnlyInThread, isShown, type Position } from './model.ts';
 import type { Original, OriginalsRequest } from './originals.ts';
 import type { SendOutcome } from './outbox.ts';
 import { Quotes } from './quotes.ts';
@@ -27,7 +27,7 @@ import { change, extension, type ModifyOptions, type SendOptions, type SendResul
 /** A client that has missed more entries restarts at the head (SPEC.md section 6.7). */
 const CATCH_UP_MAX = 300;
 const PAGE_SIZE = 60;
-/** The pages that one load reads to find a message with content. An older edge skips no runs. */
+/** The pages that one load reads to find a message with content, unless the view is empty. An older edge skips no runs. */
 const PAGES_MAX = 20;
 /** How often an expansion is read if its message changes meanwhile. */
 const EXPANSION_READS_MAX = 3;
@@ -79,6 +79,7 @@ export class Channel {
   private pages = 0;
   private prev = 0;
   private isRefreshing = false;
+  private isFilling = false;
   /** Whether there was a skip since the last pause of `refresh`. */
   private isHot = false;
   /** Whether quotes and messages may have changes that are not known. */
@@ -167,7 +168,7 @@ export class Channel {
       return queueMicrotask(() => this.notify());
     }
     const { error } = this;
-    if (this.stop && !error && allowSkip) return;
+    if (this.stop && !error && allowSkip) return void this.fill();
     // A refused page sets the error and leaves the subscription.
     this.stop?.();
     this.error = undefined;
@@ -201,6 +202,7 @@ export class Channel {
   private subscribe(): void {
     const from = this.head > 0 ? { epoch: this.timeline.epoch, seq: this.prev } : undefined;
     let isStopped = false;
+    let isFirst = !from;
     const afterHiddenSet = (action: () => void): void => this.removed.whenKnown(() => isStopped || action());
     const stop = this.client.subscriptions.add(this.group, this.name, from, CATCH_UP_MAX, {
       allowSkip: [...this.holders.values()].every((holder) => holder.allowSkip),
@@ -209,7 +211,8 @@ export class Channel {
       begun: (position) =>
         afterHiddenSet(() => {
           this.prev = position.seq;
-          if (!from) void this.closeGap(position.seq);
+          if (isFirst) void this.closeGap(position.seq);
+          isFirst = false;
         }),
       subscribed: (head) => {
         this.expected = head;
@@ -218,13 +221,14 @@ export class Channel {
       },
       told: (event, epoch) => afterHiddenSet(() => this.applyEvent(event, epoch)),
       skipped: () => afterHiddenSet(() => void this.resumeAtHead()),
+      missed: (after, head) => afterHiddenSet(() => void (head - after > CATCH_UP_MAX ? this.resumeAtHead() : this.catchUp(after, head))),
     });
     this.stop = () => {
       isStopped = true;
       stop();
     };
     // A refresh stops when the channel is closed, and may have left stale messages.
-    void (from ? this.refresh() : this.load(0));
+    void (from ? this.refresh() : this.load(0)).then(() => this.fill());
   }
 
   /** Finds messages that were removed while the channel was not followed: a subscription that resumes reports none of them. */
@@ -492,6 +496,33 @@ export class Channel {
     await this.load(0);
     this.mustRevalidate = true;
     await this.refresh();
+    await this.fill();
+  }
+
+  /** Loads the entries that were missed in a short absence, oldest first. */
+  private async catchUp(after: number, head: number): Promise<void> {
+    for (let seq = after; seq < head; ) {
+      const next = Math.max(seq + 1, this.timeline.oldest);
+      const seqs = await this.loadPage(next - 1, 'After', head - seq, false);
+      seq = seqs.at(-1) ?? (this.timeline.isLoaded(next) ? next : head);
+    }
+    await this.refresh();
+    await this.fill();
+  }
+
+  /** Pages backwards while a chat has nothing to show, however many changes or placeholders follow the last message. */
+  private async fill(): Promise<void> {
+    const isEmpty = ([holder, { hideReplies }]: [object, ChatOptions]): boolean =>
+      !this.lists.has(holder as MessageList) && !(hideReplies ? this.withoutReplies : this).messages.some(isShown);
+    if (this.isFilling) return;
+    this.isFilling = true;
+    for (let last: Gap | undefined; [...this.holders].some(isEmpty); ) {
+      const gap = this.gaps.at(-1);
+      if (!gap || gap.to === last?.to) break;
+      last = gap;
+      await this.load(gap.to + 1);
+    }
+    this.isFilling = false;
   }
 
   /** Refetches stale messages and quotes, one request at a time, and paced while entries are skipped. */
@@ -546,11 +577,11 @@ export class Channel {
 
   /** Loads a page, from 0 the newest, and then full ones until it finds a message with content: a page may hold only changes and placeholders. */
   private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX, maySkip = true): Promise<void> {
-    const isShown = (entry: Entry | undefined): unknown => entry && !isGone(entry) && !(this.hidesReplies && isOnlyInThread(entry));
+    const isFound = (entry: Entry | undefined): unknown => entry && isShown(entry) && !(this.hidesReplies && isOnlyInThread(entry));
     for (let pages = 0, anchor = from; pages < pagesMax; pages += 1) {
       const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE_SIZE, maySkip);
       anchor = seqs.at(direction === 'Before' ? 0 : -1) ?? 0;
-      if (!anchor || seqs.some((seq) => isShown(this.timeline.get(seq))) || (direction === 'After' && anchor >= this.head)) return;
+      if (!anchor || seqs.some((seq) => isFound(this.timeline.get(seq))) || (direction === 'After' && anchor >= this.head)) return;
     }
   }
 
@@ -572,6 +603,7 @@ export class Channel {
         skip_publications: isBackward,
         skip_replies: skips && this.hidesReplies,
         skip_removed: skips,
+        skip_superseded: true,
       };
       const page = await this.removed.load(this.client.request('History', request, Number.POSITIVE_INFINITY));
       // A chat that shows replies may have opened meanwhile. For it, the skipped range stays a gap.
@@ -649,7 +681,7 @@ export class Channel {
     if (position.epoch !== this.timeline.epoch) this.head = 0;
     this.prev = position.seq;
     this.timeline.follow(position.epoch, position.seq, []);
-    void this.load(0);
+    void this.load(0).then(() => this.fill());
   }
 
   private delivered(entries: Entry[]): void {

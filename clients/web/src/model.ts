@@ -93,7 +93,7 @@ export interface Annotations {
   cleared: number;
   /** For a reply: the seq of its thread's root. */
   threadRoot?: number;
-  /** For the root of a thread: the published summary of its replies. */
+  /** For the root of a thread: the published summary of its replies. A recalled or deleted root keeps it. */
   replies?: ThreadSummary;
   /** If the message is pinned: since when, in Unix milliseconds. */
   pinnedMs?: number;
@@ -160,8 +160,12 @@ export const isPublication = ({ kind, hole, expansion, removed }: StoredEntry): 
 /** Whether a message has lost its content for good. */
 export const isGone = (entry: StoredEntry): boolean => entry.hole !== 'none' && entry.hole !== 'no_permission';
 
-/** Whether a message stays out of the channel's view. A removed reply has lost its root, so that includes all uncounted placeholders. */
-export const isOnlyInThread = ({ uncounted, hole, annotations }: Entry): boolean => uncounted && (hole !== 'none' || annotations?.threadRoot !== undefined);
+/** Whether a message stays out of the channel's view. A removed reply has lost its root, so that includes uncounted placeholders without replies. */
+export const isOnlyInThread = ({ uncounted, hole, annotations }: Entry): boolean =>
+  uncounted && (hole === 'none' ? annotations?.threadRoot !== undefined : !annotations?.replies);
+
+/** Whether a message has something to show: content, or the replies of a removed root. */
+export const isShown = (entry: Entry): boolean => !isGone(entry) || entry.annotations?.replies !== undefined;
 
 export const DEFAULT_QUALITIES: Qualities = {
   content_type: '',

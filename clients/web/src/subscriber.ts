@@ -13,6 +13,8 @@ export interface Follower {
   allowSkip?: boolean | undefined;
   /** @internal Whether it wants `Audience` frames. */
   audience?: boolean;
+  /** @internal If it is given, and pages can omit superseded edits, the subscription restarts at the head: this must load the entries in between. */
+  missed?(after: number, head: number): void;
   /** Called before each `Subscribe`: at the start, and on every new connection. */
   subscribing?(): void;
   /** The subscription starts after this position: the channel's head, unless a position was given. */
@@ -84,8 +86,13 @@ export class Subscriber {
     this.session = session;
     this.follower.subscribing?.();
     try {
-      let response = await this.subscribe(session, this.last);
-      if (this.last && response.start === 'Resumed' && Number(response.head - response.seq) > this.catchUpMax) {
+      // A delivered backlog repeats a message's body for each edit. `skip_superseded` is as old as `ReadThreads`.
+      const missed = session.supports('ReadThreads') && this.follower.missed;
+      let response = await this.subscribe(session, missed ? undefined : this.last);
+      if (missed && this.last?.epoch === response.epoch && this.last.seq < response.seq) {
+        this.receiver = this.receiverAt();
+        missed(this.last.seq, Number(response.seq));
+      } else if (this.last && response.start === 'Resumed' && Number(response.head - response.seq) > this.catchUpMax) {
         response = await this.subscribe(session, undefined);
         this.receiver = this.receiverAt();
         this.follower.skipped();

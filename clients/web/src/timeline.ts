@@ -3,7 +3,7 @@
 import type { CachedMessages } from './cache.ts';
 import { stable } from './collections.ts';
 import type { VersionedExpansion } from './history.ts';
-import { DEFAULT_QUALITIES, derive, type Entry, entriesOf, isGone, isPublication, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
+import { type Annotations, DEFAULT_QUALITIES, derive, type Entry, entriesOf, isGone, isPublication, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
 import type { Skip } from './receiver.ts';
 import type { Page, Versions } from './wire/schema.ts';
 
@@ -36,6 +36,7 @@ const EVICTION_MARGIN = 100;
 export const WINDOW_MIN = 4 * EVICTION_MARGIN;
 /** The most skipped runs that are remembered. A forgotten one is a gap again. */
 const RUNS_MAX = 100;
+const NO_ANNOTATIONS: Annotations = { editedMs: 0, reactions: [], revision: 0, cleared: 0 };
 
 /** The messages of one channel. */
 export class Timeline {
@@ -346,7 +347,7 @@ export class Timeline {
         const isNewer =
           !current || current.version < entry.version || (current.version === entry.version && current.expansionElsewhere && !entry.expansionElsewhere);
         if (isNewer && !(current && isGone(current) && !isGone(entry))) this.bySeq.set(entry.seq, entry);
-        else if (current?.hole === 'none' && current.version === entry.version && entry.annotations && !current.annotations)
+        else if (current?.hole === entry.hole && current.version === entry.version && entry.annotations && !current.annotations)
           this.bySeq.set(entry.seq, derive({ ...current, annotations: entry.annotations }, this.epoch));
         this.applyPendingChanges(entry.seq);
       }
@@ -382,16 +383,20 @@ function changed(message: StoredEntry, change: Entry): StoredEntry {
     current.expansion.clear();
     current.expansionElsewhere = false;
     delete current.annotations;
+    // A removed root keeps its summary, which publications still update. With a hole, only its sender and id identify one (AN-5.15-M5).
+    const replies = (change.kind === 'expansion' && !change.senderNumber && !change.key ? change : message).annotations?.replies;
+    if (replies) current.annotations = { ...NO_ANNOTATIONS, replies };
     const { uncounted, targets } = current.qualities ?? DEFAULT_QUALITIES;
     current.qualities = qualitiesOf({ uncounted, targets });
   }
   if (current.hole !== 'none') return current;
   if (change.kind === 'modification' || isPublication(change)) {
     const attachments = current.annotations?.attachments;
-    current.annotations = attachments ? { editedMs: 0, reactions: [], revision: 0, cleared: 0, ...change.annotations, attachments } : change.annotations;
+    current.annotations = attachments ? { ...NO_ANNOTATIONS, ...change.annotations, attachments } : change.annotations;
   }
   if (change.kind === 'modification') {
-    current.body = change.body;
+    // A superseded edit may lack its body, which a later one supplies.
+    if (change.body.length > 0 || (change.annotations?.editedMs ?? 0) <= change.at) current.body = change.body;
     const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users } = change.qualities ?? DEFAULT_QUALITIES;
     current.qualities = qualitiesOf({ ...current.qualities, mention_all, mentioned_roles, mentioned_user_groups, mentioned_users });
   }

@@ -1,4 +1,4 @@
-// Views of a channel after a raid and its cleanup, against a scripted edge.
+// Views of a channel after a raid and its cleanup, or after many edits, against a scripted edge.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Chat } from '../src/index.ts';
@@ -7,7 +7,8 @@ import { connect, edge, message, until, watched } from './edge.ts';
 
 const LIMIT = { timeout: 20_000 };
 const [HONEST, SPAM] = [400, 3_000];
-const [DELETION, DELETED] = [4, 2];
+const [MODIFICATION, DELETION, DELETED] = [2, 4, 2];
+const READ_THREADS = 136;
 const hasContent = (entry: Entry): boolean => entry.kind === 1 && !entry.hole;
 const texts = (chat: Chat): string[] => chat.messages.map((entry) => entry.text).filter(Boolean);
 const waitFor = (chat: Chat, is: () => unknown): Promise<void> => until(chat.on.bind(chat), is);
@@ -17,10 +18,13 @@ class Scene {
   private readonly storage = watched();
   /** The `History` requests so far. */
   pages = 0;
+  /** The size of a full page. */
+  pageMax = 300;
 
   constructor(
     private readonly t: TestContext,
     private readonly skips = true,
+    capabilities?: number[],
   ) {
     this.add(HONEST, 'honest');
     edge(({ name, fields }, say) => {
@@ -32,7 +36,7 @@ class Scene {
       if (name === 'History') say('Page', { ...log, ...this.page(fields) });
       if (name !== 'Changes') return;
       say('Page', { ...log, entries: this.log.slice(Number(fields.from) - 1, Number(fields.to)).filter((entry) => entry.version > fields.since) });
-    });
+    }, capabilities);
   }
 
   add(count: number, text: string): void {
@@ -43,6 +47,16 @@ class Scene {
     for (const spam of this.log.filter((entry) => entry.body.length === 'spam'.length)) {
       const version = BigInt(this.log.push(message(this.log.length + 1, '', { kind: DELETION, hole: DELETED, target: spam.seq })));
       Object.assign(spam, { hole: DELETED, body: new Uint8Array(), version });
+    }
+  }
+
+  /** Edits a message once per millisecond. As in the cluster, each edit has the final text. */
+  edit(seq: number, count: number, text: string): void {
+    const target = this.log[seq - 1] as Entry;
+    const edited_ms = BigInt(this.log.length + count);
+    for (let index = 0; index < count; index += 1) {
+      const edit = message(this.log.length + 1, text, { kind: MODIFICATION, target: target.seq, version: target.version, edited_ms });
+      Object.assign(target, { body: edit.body, edited_ms, version: BigInt(this.log.push(edit)) });
     }
   }
 
@@ -57,14 +71,16 @@ class Scene {
     return client.chat('g', 'c');
   }
 
-  private page({ anchor, direction, limit, skip_removed }: History): { prev: number; entries: Entry[] } {
+  private page({ anchor, direction, limit: wanted, skip_removed, skip_superseded }: History): { prev: number; entries: Entry[] } {
     this.pages += 1;
+    const limit = Math.min(wanted, this.pageMax);
     const isForward = direction === 'After';
     const ahead = isForward ? this.log.slice(Number(anchor)) : this.log.slice(0, anchor ? Number(anchor) - 1 : undefined).reverse();
     const found = ahead.findIndex(hasContent);
     const run = found < 0 ? ahead.length : found;
     const skipped = this.skips && skip_removed && run >= limit ? run - Number(ahead[run - 1]?.kind === 1) : 0;
-    const entries = ahead.slice(skipped, skipped + limit);
+    const isSuperseded = ({ kind, seq, edited_ms = 0n }: Entry): boolean => this.skips && Boolean(skip_superseded) && kind === MODIFICATION && edited_ms > seq;
+    const entries = ahead.slice(skipped, skipped + limit).map((entry) => (isSuperseded(entry) ? { ...entry, body: new Uint8Array() } : entry));
     if (!isForward) entries.reverse();
     return { prev: entries[0] ? Number(entries[0].seq) - 1 : Number(anchor) + skipped, entries };
   }
@@ -130,4 +146,32 @@ test('a client that has missed the cleanup drops the spam from its view and its 
   const next = scene.open();
   await waitFor(next, () => texts(next).length > 0);
   assert.deepEqual(new Set(texts(next)), new Set(['honest']));
+});
+
+test('a chat does not open empty after any number of edits, at an older edge', LIMIT, async (t) => {
+  const scene = new Scene(t, false);
+  scene.pageMax = 5;
+  scene.edit(HONEST, 250, 'answer');
+  const chat = scene.open();
+  await waitFor(chat, () => texts(chat).at(-1) === 'answer');
+  assert.equal(scene.pages, 51);
+});
+
+test('a chat that reopens pages through the edits that it has missed, and keeps a body until the last one', LIMIT, async (t) => {
+  const scene = new Scene(t, true, [READ_THREADS]);
+  const first = scene.open();
+  await waitFor(first, () => texts(first).length > 0);
+  const saved = scene.saved();
+  first.close();
+  await saved;
+  scene.edit(HONEST, 150, 'answer');
+  scene.edit(HONEST - 1, 1, '');
+  scene.add(1, 'after');
+  [scene.pages, scene.pageMax] = [0, 100];
+  const chat = scene.open();
+  const shown = new Set<string | undefined>();
+  chat.on(() => shown.add(chat.channel.timeline.get(HONEST)?.text));
+  await waitFor(chat, () => texts(chat).includes('after'));
+  assert.deepEqual([[...shown], chat.channel.timeline.get(HONEST - 1)?.text], [['honest', 'answer'], '']);
+  assert.deepEqual([scene.pages, chat.gaps], [2, [{ from: 1, to: 340 }]]);
 });

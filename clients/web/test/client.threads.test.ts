@@ -94,6 +94,26 @@ test('a thread pages, follows its channel, omits hidden replies, and is read aga
   await until(thread.on.bind(thread), () => seqsOf(thread).includes(10_004));
 });
 
+test('a removed root keeps its summary, which publications update', LIMIT, async (t) => {
+  const { client, log, deliver } = await town(t);
+  const summary = (replies: bigint) => ({ replies, last_reply: replies + 1n, last_reply_ms: 5n });
+  // An uncounted placeholder without replies is hidden as a removed reply.
+  Object.assign(log[0] as Entry, summary(10_000n), { pinned_ms: 1n, qualities: { uncounted: true } });
+  const chat = client.chat('town', 'a', { hideReplies: true });
+  const reaches = (version: number): Promise<void> => until(chat.on.bind(chat), () => chat.messages[0]?.version === version);
+  await reaches(0);
+  deliver({ kind: 3, target: 1n, hole: 1 });
+  await reaches(10_002);
+  const replies = { count: 10_000, last: 10_001, lastMs: 5 };
+  assert.deepEqual([chat.messages[0]?.hole, chat.messages[0]?.annotations], ['recalled', { editedMs: 0, reactions: [], revision: 0, cleared: 0, replies }]);
+  const publication = { kind: 5, target: 1n, hole: 1, sender_number: 0n, client_message_id: 0n };
+  deliver({ ...publication, version: 10_002n, ...summary(1n) });
+  await reaches(10_003);
+  assert.equal(chat.messages[0]?.annotations?.replies?.count, 1);
+  deliver({ ...publication, version: 10_003n });
+  await lists(chat, []);
+});
+
 test('a skip keeps the replies that the user has paged back to', LIMIT, async (t) => {
   const { client, log, state } = await town(t);
   const thread = client.threadView('town', 'a', ROOT);

@@ -43,10 +43,18 @@ class Bottleneck {
   }
 }
 
+export interface TcpNetwork {
+  port: number;
+  /** The bytes that the edge has sent. */
+  received(): number;
+  close(): void;
+}
+
 /** Forwards TCP connections to a port of this machine. */
-export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentBytes = SEGMENT_BYTES }: Conditions): Promise<{ port: number; close(): void }> {
+export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentBytes = SEGMENT_BYTES }: Conditions): Promise<TcpNetwork> {
   const [upwards, downwards] = [new Bottleneck(delayMs, up), new Bottleneck(delayMs, down)];
   const streams: Stream[] = [];
+  let bytes = 0;
   const forward = (from: Stream, to: Stream, through: Bottleneck): void => {
     streams.push(from.setNoDelay());
     from.on('data', (data) => {
@@ -60,6 +68,9 @@ export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentB
   };
   const server = createServer((front) => {
     const back = connect(edge, '127.0.0.1');
+    back.on('data', (data) => {
+      bytes += data.length;
+    });
     forward(front, back, upwards);
     forward(back, front, downwards);
   }).listen(0, '127.0.0.1');
@@ -68,7 +79,7 @@ export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentB
     server.close();
     for (const stream of streams) stream.destroy();
   };
-  return { port: (server.address() as AddressInfo).port, close };
+  return { port: (server.address() as AddressInfo).port, received: () => bytes, close };
 }
 
 /** Hands datagrams on to a port of this machine. */

@@ -1,6 +1,7 @@
 // The SDK in Chromium against a real cluster. LINK is the link of `throng up`, CLUSTER its data directory.
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, type TestContext, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'esbuild';
 import type { Browser, BrowserContext, Page } from 'puppeteer-core';
 import type { Addresses } from '../src/index.ts';
@@ -16,6 +17,7 @@ const OFFLINE: Addresses = { edges: [], webSockets: [] };
 /** The limit of each wait. It only ends a test that hangs: six run at once, on a machine that may be busy with others. */
 const WAIT_MS = 5 * PATIENCE_MS;
 const BODY_BYTES_MAX = 131_072;
+const OPEN_BYTES_MAX = 30_000;
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, at) => String(from + at));
 
 let browser: Browser;
@@ -345,12 +347,54 @@ async function crossesSlowLink(by: 'WebTransport' | 'WebSocket', direction: 'up'
   }
 }
 
+/** A bot streams 6 KB in 150 edits, and others write after every `othersEvery` of them. Three devices then open the chat, through a meter. */
+async function skipsSupersededEdits(t: TestContext, othersEvery: number): Promise<void> {
+  const setup = await newGroup('question', '…');
+  const network = await tcpNetwork(Number(new URL((await addressesOf(link)).webSockets[0] ?? '').port), {});
+  t.after(() => network.close());
+  const metered = { ...setup, addresses: { ...OFFLINE, webSockets: [`ws://127.0.0.1:${network.port}/`] } };
+  const [stored, closed] = [await device(metered), await device(metered)];
+  for (const page of [stored, closed]) {
+    await page.evaluate(() => sdk.channel.open());
+    await until(page, () => sdk.texts().length === 2);
+    await page.evaluate(() => sdk.channel.close());
+    await until(page, async () => (await sdk.stored('a')).length === 2);
+  }
+  await reload(stored);
+  const [path, answer] = [`${setup.group}/channels/a/messages`, 'word '.repeat(1_200)];
+  for (let edit = 1; edit <= 150; edit += 1) {
+    // An edit in the same millisecond as the last one does not count as superseded.
+    if (edit === 150) await pause(2);
+    await api('PUT', `${path}/1-2`, { text: answer.slice(0, edit * 40) });
+    if (edit % othersEvery === 0) await api('POST', path, { text: 'meanwhile' });
+  }
+  const devices = { 'a new client': () => device(metered), 'a stored view': () => start(stored, metered), 'a view that resumes': async () => closed };
+  for (const [name, connect] of Object.entries(devices)) {
+    const before = network.received();
+    const page = await connect();
+    await page.evaluate(() => sdk.channel.open());
+    await until(page, () => sdk.texts().length > 0);
+    if (name === 'a new client')
+      await page.evaluate(async () => {
+        while (sdk.channel.gaps.length > 0) await sdk.channel.loadOlder();
+      });
+    const count = 2 + Math.floor(150 / othersEvery);
+    await page.waitForFunction((answer, count) => sdk.texts()[1] === answer && sdk.texts().length === count, { polling: 50 }, answer, count);
+    const bytes = network.received() - before;
+    t.diagnostic(`${name}: ${bytes} bytes`);
+    assert.ok(bytes <= OPEN_BYTES_MAX, `${name}: ${bytes} bytes`);
+    await page.close();
+  }
+}
+
 // Most of these wait for the network or for a retention pass, so they overlap.
 describe('the SDK against a cluster', { concurrency: 6, timeout: 4 * WAIT_MS }, () => {
   for (const by of ['WebTransport', 'WebSocket'] as const) {
     for (const direction of ['up', 'down'] as const) test(`the largest message crosses a slow ${direction}link by ${by}`, () => crossesSlowLink(by, direction));
   }
   test('messages that retention removed leave the timeline, quotes and the store', dropsExpired);
+  test('a chat opens with at most 30 KB after 150 edits of 6 KB', (t) => skipsSupersededEdits(t, Number.POSITIVE_INFINITY));
+  test('and so it does with other messages between the edits', (t) => skipsSupersededEdits(t, 10));
   test('100 sends without await are stored in call order', sendsInOrder);
   test('send order holds across tabs, a reload, an older outbox and a clock that steps back', sendsInOrderAcrossTabs);
   test('hidden messages leave the timeline, quotes and the store', dropsHidden);

@@ -205,6 +205,7 @@ export interface History {
   skip_publications: boolean;
   skip_replies?: boolean;
   skip_removed?: boolean;
+  skip_superseded?: boolean;
 }
 
 export interface Page {
@@ -798,6 +799,7 @@ export interface RegisterDevice {
   auth: Uint8Array;
   language: string;
   hide_previews: boolean;
+  thread_badge?: boolean;
 }
 
 export interface ReadDevices {
@@ -1214,6 +1216,47 @@ export interface Found {
   unindexed: bigint;
 }
 
+export interface UpdateThread {
+  request: bigint;
+  group: string;
+  channel: string;
+  root_epoch: number;
+  root_seq: bigint;
+  follow: number;
+  read: bigint;
+}
+
+export interface ReadThreads {
+  request: bigint;
+  after_name: string;
+  only: ChannelName[];
+  live: boolean;
+}
+
+export interface UserThread {
+  group: string;
+  channel: string;
+  root_epoch: number;
+  root_seq: bigint;
+  following: boolean;
+  last_reply: bigint;
+  last_reply_ms: bigint;
+  first_unread: bigint;
+  unread: number;
+  mentions: number;
+  badge: number;
+}
+
+export interface Threads {
+  request: bigint;
+  threads: UserThread[];
+  next: string;
+}
+
+export interface ThreadsChanged {
+  channels: ChannelName[];
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1341,6 +1384,10 @@ export interface Messages {
   Files: Files;
   Search: Search;
   Found: Found;
+  UpdateThread: UpdateThread;
+  ReadThreads: ReadThreads;
+  Threads: Threads;
+  ThreadsChanged: ThreadsChanged;
 }
 
 /** The requests that have one response, with its type. */
@@ -1410,6 +1457,8 @@ export interface Responses {
   PrepareUpload: Upload;
   ReadFiles: Files;
   Search: Found;
+  UpdateThread: Done;
+  ReadThreads: Threads;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1444,7 +1493,7 @@ Unsubscribe?,,channel;\
 Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
 ClientAck,channel,epoch:i,seq;\
 Sync?,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
-History?,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b,skip_replies:b,skip_removed:b;\
+History?,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b,skip_replies:b,skip_removed:b,skip_superseded:b;\
 Page,,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
 Ping,nonce;\
 Pong,nonce,time_ms;\
@@ -1507,7 +1556,7 @@ ReadNotifications?,,group:s,channel:s;\
 Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
 SetNotifications?,,group:s,channel:s,level:y,until_ms,as_default:b;\
 SetQuietHours?,,hours:@QuietHours;\
-RegisterDevice?,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+RegisterDevice?,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b,thread_badge:b;\
 ReadDevices?,;\
 Devices,,devices:[@ListedDevice;\
 RemoveDevice?,,name:s;\
@@ -1551,7 +1600,11 @@ Upload,,stored:b,url:s,headers:[@HttpHeader,expires_in_ms:i;\
 ReadFiles?,,group:s,channel:s,epoch:i,seq,reported:b;\
 Files,,files:[@FileUrl,expires_in_ms:i;\
 Search?,,group:s,query:s,channels:[s,sender:s,since_ms,until_ms,has_attachment:b,cursor:s,limit:i;\
-Found,,channels:[@ChannelHits,next:s,missing:i,unindexed`,
+Found,,channels:[@ChannelHits,next:s,missing:i,unindexed;\
+UpdateThread?,,group:s,channel:s,root_epoch:i,root_seq,follow:y,read;\
+ReadThreads?,,after_name:s,only:[@ChannelName,live:b;\
+Threads,,threads:[@UserThread,next:s;\
+ThreadsChanged,channels:[@ChannelName`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
@@ -1579,5 +1632,6 @@ Receipt,user:s,seq;\
 Attachment,id,name:s,media_type:s,size,width:i,height:i,duration_ms,thumbnail;\
 HttpHeader,name:s,value:s;\
 FileUrl,id,url:s;\
-ChannelHits,channel:s,number,epoch:i,entries:[@Entry`,
+ChannelHits,channel:s,number,epoch:i,entries:[@Entry;\
+UserThread,group:s,channel:s,root_epoch:i,root_seq,following:b,last_reply,last_reply_ms,first_unread,unread:i,mentions:i,badge:i`,
 ];
