@@ -16,7 +16,7 @@ const sharedClasses = {
 const ORDER = `edges wire/encoding wire/schema errors levels wire/flat wire/rows wire/checks wire/frames transports arguments addresses session
   reactions host abort connection queues model settings store collections updates list cache hiddenSync listSync readPosition receiver subscriber
   originals stream writes history groups moderation search outbox profiles signals device quotes router removedMessages timeline reactionState
-  threads files receipts channel subscription chat`.split(/\s+/);
+  threads files receipts threadList channel subscription chat`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, ...listedMembers() },

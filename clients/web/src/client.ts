@@ -44,6 +44,7 @@ import { memoryStore, type Outgoing, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import type { Follower } from './subscriber.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
+import { FOLLOW, type ThreadList, ThreadSync, UNFOLLOW } from './threadList.ts';
 import * as threads from './threads.ts';
 import type { Message } from './wire/frames.ts';
 import type { Ack, Audience, Fields, InboxNews, Messages, Receipts, Responses, Signalled } from './wire/schema.ts';
@@ -127,6 +128,8 @@ export class Client {
   readonly listSync: ListSync;
   /** @internal */
   readonly settings = new Settings(this);
+  /** @internal */
+  readonly threadSync = new ThreadSync(this);
   /** @internal */
   readonly channels = new Map<string, Channel>();
   private readonly cache = new Profiles(this);
@@ -477,6 +480,26 @@ export class Client {
     return new threads.MessageList(this, this.channel(group, channel), root);
   }
 
+  /** Follows a thread: its later replies count as unread, and notify. Calls for one thread apply in call order. */
+  followThread(group: string, channel: string, root: Position, options?: CallOptions): Promise<void> {
+    return this.threadSync.change({ group, channel }, root, { follow: FOLLOW }, options);
+  }
+
+  /** Unfollows a thread, until the user replies or is mentioned by name. */
+  unfollowThread(group: string, channel: string, root: Position, options?: CallOptions): Promise<void> {
+    return this.threadSync.change({ group, channel }, root, { follow: UNFOLLOW }, options);
+  }
+
+  /** Advances the user's read position in a thread to the reply with the seq `upTo`, on all devices. Reading the channel does not read its threads. */
+  markThreadRead(group: string, channel: string, root: Position, upTo: number, options?: CallOptions): Promise<void> {
+    return this.threadSync.change({ group, channel }, root, { read: upTo }, options);
+  }
+
+  /** Opens the live list of the user's threads in all channels. Any number of them share their requests; close each one. */
+  threadList(): ThreadList {
+    return this.threadSync.openHandle();
+  }
+
   /** Opens the live list of a channel's pinned messages. */
   pinsView(group: string, channel: string): threads.MessageList {
     return new threads.MessageList(this, this.channel(group, channel));
@@ -662,7 +685,7 @@ export class Client {
     return this.channel(group, channel).position.mark(position, true, options);
   }
 
-  /** Marks everything in the channel list as read. */
+  /** Marks everything in the channel list as read, and all threads. */
   markAllRead(options?: CallOptions): Promise<void> {
     return this.thenRefreshList(this.listSync.markAllRead(options));
   }
@@ -956,6 +979,7 @@ export class Client {
         this.lastSession = session;
         this.subscriptions.opened(session);
         this.watches.renewAll();
+        this.threadSync.setLive(false);
         this.listSync.refresh();
         // Watches end with their connection, and stored profiles have none.
         if (isReconnect || this.cache.hasServedStored) this.profilesChanged(ALL_PROFILES);
@@ -973,6 +997,7 @@ export class Client {
     else if (name === 'ListChanged') this.listSync.invalidate(fields);
     else if (name === 'ListRead') this.listSync.hasRead(fields);
     else if (name === 'ListNews') this.listSync.applyUpdate(fields);
+    else if (name === 'ThreadsChanged') this.threadSync.invalidate(fields.channels);
     else if (name === 'InboxNews') this.emit(name, fields);
     else if (name === 'ProfilesChanged') this.profilesChanged(fields);
     else if (name === 'ReactionChanged') this.channels.get(keyOf(fields))?.reactionState.applyNotification(fields);

@@ -63,6 +63,7 @@ export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts
 export type { Stream } from './stream.ts';
 export type { Follower } from './subscriber.ts';
 export type { SubscribeOptions, Subscription, SubscriptionEvent } from './subscription.ts';
+export type { ThreadList, ThreadListSnapshot, UserThread } from './threadList.ts';
 export { type IndexedPage, type IndexOptions, MessageList } from './threads.ts';
 export type { Gap, Range, Timeline } from './timeline.ts';
 export type { Addresses, Edge } from './transports.ts';

@@ -89,7 +89,7 @@ export class ListSync {
   }
 
   private async fetch(): Promise<void> {
-    const { list, channels, connection, settings } = this.client;
+    const { list, channels, connection, settings, threadSync } = this.client;
     let isFullRead = false;
     // Each attempt decides anew: a new connection needs a general request, and its edge may know no other.
     const read = (session: Session) => {
@@ -109,6 +109,7 @@ export class ListSync {
         const isMore = isFullRead ? list.apply(response) : list.applyRows(response);
         this.isStale ||= isMore;
         this.isPaging = response.more;
+        if (!response.more) threadSync.setLive(true);
         // Hiding a message changes the row of its channel, and there is no other notification. A stale row changes again when its shard is back.
         const hasChanged = (channel: Channel): boolean =>
           rows.get(channel) !== list.get(channel.group, channel.name) && !list.get(channel.group, channel.name)?.stale;
@@ -122,7 +123,8 @@ export class ListSync {
       if (list.hasRemovals || !list.isPartial) this.evictLostChannels();
       settings.repair();
     } catch {
-      // The client is closed, or the cluster has no lists yet.
+      // The client is closed, or the cluster has no lists yet. The list of threads then reports its own failure.
+      threadSync.setLive(true);
     } finally {
       this.isFetching = false;
     }

@@ -93,6 +93,8 @@ const RULES: Rules = {
   ReadOwnReactions: ({ seqs }) => seqs.length === 0 || isInvalidSeqs({ seqs }),
   ReadIndexed: ({ index, root_epoch, root_seq, direction }) =>
     index < 1 || index > 3 || !root_epoch !== !root_seq || (index === 1) === !root_seq || typeof direction === 'number',
+  UpdateThread: ({ follow }) => follow > 2,
+  ReadThreads: ({ only }) => only.length > 50,
   ShareReceipts: ({ change }) => change > 2,
   Kick: ({ reason }) => Buffer.byteLength(reason) > REASON_BYTES_MAX,
   Mute: ({ reason }) => Buffer.byteLength(reason) > REASON_BYTES_MAX,

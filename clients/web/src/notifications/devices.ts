@@ -21,6 +21,8 @@ export interface DeviceOptions {
   language?: string | undefined;
   /** Whether notifications omit the message text. */
   hidePreviews?: boolean | undefined;
+  /** For an app that shows the user's threads: the badge in its pushes counts a reply until its thread is read, instead of until its channel is. */
+  threadBadge?: boolean | undefined;
 }
 
 /** A registered device, without its secrets. */
@@ -40,21 +42,23 @@ export interface Device {
 export function deviceToWire(device: DeviceOptions | WebPushSubscription): Fields<RegisterDevice> {
   ensure(isRecord(device), 'device', 'an object');
   const options = ('endpoint' in device ? { subscription: device } : device) as DeviceOptions;
-  ensureKeys('device', options, ['name', 'subscription', 'provider', 'token', 'keys', 'language', 'hidePreviews']);
+  ensureKeys('device', options, ['name', 'subscription', 'provider', 'token', 'keys', 'language', 'hidePreviews', 'threadBadge']);
   // Options that are spread into a subscription's JSON would be dropped.
   if ('endpoint' in device && !('toJSON' in device)) ensureKeys('subscription', device as PushSubscriptionJSON, ['endpoint', 'expirationTime', 'keys']);
-  const { name, subscription, language, hidePreviews } = options;
+  const { name, subscription, language, hidePreviews, threadBadge } = options;
   const { provider, token, keys } = subscription ? addressOf(subscription) : options;
   const matches = (text: unknown, pattern: RegExp): boolean => text == null || (typeof text === 'string' && pattern.test(text));
   ensure(matches(provider, /^[a-z\d_-]{0,32}$/), 'provider', 'at most 32 of the characters a to z, 0 to 9, - and _');
   ensure(matches(token, /^[!-~]{0,2048}$/) && !token === !provider, 'token', 'at most 2048 printable ASCII characters, and given with a provider');
   ensure(matches(language, /^[a-z\d-]{0,35}$/i), 'language', 'a BCP 47 tag');
   optional(flag)(hidePreviews, 'hidePreviews');
+  optional(flag)(threadBadge, 'threadBadge');
   return {
     ...{ provider, token, language },
     ...(name !== undefined && { name: checkName(name, 'name') as string }),
     ...(keys && { p256dh: keyOf('p256dh', keys.p256dh), auth: keyOf('auth', keys.auth) }),
     hide_previews: Boolean(hidePreviews),
+    thread_badge: Boolean(threadBadge),
   };
 }
 

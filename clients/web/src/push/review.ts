@@ -3,13 +3,15 @@ import type { CallOptions } from '../abort.ts';
 import type { Client } from '../client.ts';
 import type { ThrongError } from '../errors.ts';
 import { ChannelList } from '../list.ts';
+import { keyOf } from '../model.ts';
+import { readThreads, type UserThread } from '../threadList.ts';
 import type { PushedMessage } from './payload.ts';
 
 /** The result of {@link Client.reviewNotifications}. */
 export interface NotificationReview<Shown> {
   /** The notifications to close, in the given order. */
   obsolete: Shown[];
-  /** The number for the app's icon. */
+  /** The number for the app's icon, as in {@link ChannelList.badge}. */
   badge: number;
 }
 
@@ -24,7 +26,16 @@ export async function reviewNotifications<Shown extends { message?: PushedMessag
   options?: CallOptions,
 ): Promise<NotificationReview<Shown>> {
   const list = await currentList(client, options);
-  const isObsolete = async (message: PushedMessage | undefined) => message && (obsoleteByList(list, message) ?? lookUp(client, message, options));
+  const allThreads = shown.length > 0 && client.supports('ReadThreads') ? await readThreads(client, {}, options) : [];
+  const isObsolete = async (message: PushedMessage | undefined) => {
+    if (!message) return false;
+    const verdict = obsoleteByList(list, message);
+    const threads = allThreads.filter((thread) => keyOf(thread) === keyOf(message));
+    // A push does not say that its message is a reply, which reading the channel does not read.
+    return verdict === undefined || threads.some((thread) => isUnreadIn(thread, message.position.seq))
+      ? lookUp(client, message, threads, verdict, options)
+      : verdict;
+  };
   const obsolete: Shown[] = [];
   for (let start = 0; start < shown.length; start += LOOKUPS_MAX) {
     const batch = shown.slice(start, start + LOOKUPS_MAX);
@@ -50,13 +61,20 @@ function obsoleteByList(list: ChannelList, { group, channel, position: { epoch, 
   return row.last?.seq === seq ? row.last.gone : undefined;
 }
 
-async function lookUp(client: Client, { group, channel, position: { epoch, seq } }: PushedMessage, options?: CallOptions): Promise<boolean> {
+const isUnreadIn = ({ firstUnread, lastReply }: UserThread, seq: number): boolean => firstUnread !== undefined && firstUnread <= seq && seq <= lastReply;
+
+/** `isRead` is the list's verdict, which does not apply to a reply that is only in one of `threads`. */
+async function lookUp(client: Client, message: PushedMessage, threads: UserThread[], isRead = false, options?: CallOptions): Promise<boolean> {
+  const { group, channel } = message;
+  const { epoch, seq } = message.position;
   try {
     const [page, hidden] = await Promise.all([
       client.request('ReadMessages', { group, channel, epoch, seqs: [seq] }, options),
       client.request('ReadHidden', { group, channel, after: seq - 1 }, options),
     ]);
-    return page.entries[0]?.hole !== 0 || Number(hidden.seqs[0]) === seq;
+    const [entry] = page.entries;
+    const thread = entry?.qualities?.uncounted && threads.find(({ root }) => root.seq === Number(entry.thread_root));
+    return entry?.hole !== 0 || Number(hidden.seqs[0]) === seq || (thread ? !isUnreadIn(thread, seq) : isRead);
   } catch (error) {
     if (INACCESSIBLE.includes((error as ThrongError | undefined)?.code ?? '')) return true;
     throw error;

@@ -19,4 +19,4 @@ export {
 export { type MemberList, useMembers } from './members.ts';
 export { useChannelProfile, useGroupProfile, useProfile, useProfiles } from './profiles.ts';
 export type { Query } from './store.ts';
-export { type ListSnapshot, usePins, useReceipts, useSupports, useThread } from './threads.ts';
+export { type ListSnapshot, usePins, useReceipts, useSupports, useThread, useThreadList } from './threads.ts';

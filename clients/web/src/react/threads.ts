@@ -1,5 +1,5 @@
 // Hooks for threads, pinned messages and read receipts.
-import type { Client, MessageList, Position, Receipt } from '../index.ts';
+import type { Client, MessageList, Position, Receipt, ThreadListSnapshot } from '../index.ts';
 import { useClient, useStore } from './client.ts';
 import type { Store } from './store.ts';
 
@@ -7,6 +7,7 @@ import type { Store } from './store.ts';
 export type ListSnapshot = Pick<MessageList, 'root' | 'messages' | 'outgoing' | 'hasOlder' | 'isLoading' | 'error' | 'loadOlder'>;
 
 const LOADING: ListSnapshot = { root: undefined, messages: [], outgoing: [], hasOlder: false, isLoading: true, error: undefined, loadOlder: async () => {} };
+const NO_THREADS: ThreadListSnapshot = { threads: [], unread: 0, mentions: 0, badge: 0, isLoading: true, error: undefined };
 const NO_RECEIPTS: readonly Receipt[] = [];
 
 /** A store of a handle that is open while the store is subscribed. */
@@ -37,6 +38,13 @@ function snapshotOf(list: MessageList): ListSnapshot {
 export function useThread(group: string, channel: string, root: Position): ListSnapshot {
   const client = useClient();
   return useStore(() => handleStore(LOADING, () => client.threadView(group, channel, root), snapshotOf), [client, group, channel, root.epoch, root.seq]);
+}
+
+/** The user's threads in all channels, with their unread counts. All components share one list. */
+export function useThreadList(): ThreadListSnapshot {
+  const client = useClient();
+  const open = () => client.threadList();
+  return useStore(() => handleStore(NO_THREADS, open, ({ on, close, ...snapshot }) => snapshot), [client]);
 }
 
 /** Follows the pinned messages of a channel while the component is mounted. */

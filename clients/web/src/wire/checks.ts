@@ -126,6 +126,8 @@ const EDGE_RULES: Rules = {
   Versions: ({ blocks, versions }) => blocks.length !== versions.length || blocks.length > 1_000 || !ascends(blocks),
   Hidden: isInvalidSeqs,
   ListChanged: ({ channels }) => channels.length > 50,
+  ThreadsChanged: ({ channels }) => channels.length > 50,
+  Threads: ({ threads, next }) => threads.length > 500 || (next !== '' && !isName(next)),
   ListRead: ({ epoch }) => epoch === 0,
   Channels: ({ channels }) => !sorted(column(channels, 'channel')),
   Unread: ({ channels }) => !sorted(column(channels, 'channel')),

@@ -19,6 +19,7 @@ import {
   type SendOptions,
   type Stream,
   type Subscription,
+  type ThreadList,
   ThrongError,
   text,
 } from '../../src/node.ts';
@@ -45,7 +46,7 @@ interface Request {
   silent?: boolean;
   target: Position;
   position: Position;
-  up_to: Position;
+  up_to: Position | number;
   set?: Record<string, string>;
   remove?: string[];
   reaction: string;
@@ -74,6 +75,7 @@ interface Request {
   token: string;
   language: string;
   hide_previews: boolean;
+  thread_badge?: boolean;
   p256dh?: number[];
   auth?: number[];
   name: string;
@@ -190,6 +192,14 @@ function optionsOf(request: Request): SendOptions {
 const indexedOf = ({ messages, next }: { messages: Entry[]; next: number | undefined }): object => ({ messages: messages.map(entryOf), next });
 const receiptsOf = (all: readonly { user: string; read: Position }[]): object => Object.fromEntries(all.map(({ user, read }) => [user, read]));
 
+function threadListOf({ threads, unread, mentions, badge }: ThreadList): object {
+  const plain = threads.map(({ lastReply, lastReplyMs, firstUnread = null, ...thread }) => ({
+    ...thread,
+    ...{ last_reply: lastReply, last_reply_ms: lastReplyMs, first_unread: firstUnread },
+  }));
+  return { threads: plain, unread, mentions, badge };
+}
+
 function followView({ op, group, channel }: Request, view: ReturnType<Client['pinsView']>): void {
   view.on(() => print({ event: op, group, channel, messages: [...(view.root ? [view.root] : []), ...view.messages].map(entryOf) }));
 }
@@ -285,6 +295,15 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   thread: (r) => client.thread(r.group, r.channel, r.root, { before: r.before, limit: r.limit }).then(indexedOf),
   threads: (r) => client.threads(r.group, r.channel).then(indexedOf),
   thread_view: (r) => followView(r, client.threadView(r.group, r.channel, r.root)),
+  follow_thread: (r) => client.followThread(r.group, r.channel, r.root),
+  unfollow_thread: (r) => client.unfollowThread(r.group, r.channel, r.root),
+  mark_thread_read: (r) => client.markThreadRead(r.group, r.channel, r.root, r.up_to as number),
+  thread_list() {
+    const list = client.threadList();
+    const report = (): void => print({ event: 'thread_list', ...(list.error ? { error: list.error.code } : threadListOf(list)) });
+    list.on(report);
+    if (!list.isLoading) report();
+  },
   pin_message: (r) => client.pinMessage(r.group, r.channel, r.target),
   unpin_message: (r) => client.unpinMessage(r.group, r.channel, r.target),
   pins: async (r) => (await client.pins(r.group, r.channel)).map(entryOf),
@@ -357,7 +376,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   channel_list: () => void forward(client.channelList(), (rows) => ({ event: 'list', rows: rows.map(rowOf) })),
   mark_all_read: () => client.markAllRead(),
   pin: (r) => client.pin(r.group, r.channel, r.pinned),
-  hide_channel: (r) => client.hideChannel(r.group, r.channel, r.up_to),
+  hide_channel: (r) => client.hideChannel(r.group, r.channel, r.up_to as Position),
   unhide_channel: (r) => client.unhideChannel(r.group, r.channel),
   keep_draft: (r) => client.keepDraft(r.group, r.channel, r.text),
   draft: (r) => client.draft(r.group, r.channel),
@@ -388,9 +407,9 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
     client.setQuietHours(
       hours ? { ...hours, days: hours.days.map((day) => DAYS[day] as Day), start: clockOf(hours.start), end: clockOf(hours.end) } : undefined,
     ),
-  register_device({ provider, token, language, hide_previews: hidePreviews, p256dh, auth }) {
+  register_device({ provider, token, language, hide_previews: hidePreviews, thread_badge: threadBadge, p256dh, auth }) {
     const keys = p256dh && { p256dh: Uint8Array.from(p256dh), auth: Uint8Array.from(auth ?? []) };
-    return client.registerDevice({ provider, token, language, hidePreviews, keys });
+    return client.registerDevice({ provider, token, language, hidePreviews, threadBadge, keys });
   },
   devices: async () =>
     (await client.devices()).map(({ tokenHint, hidePreviews, seen, ...device }) => ({ ...device, token_hint: tokenHint, hide_previews: hidePreviews })),
