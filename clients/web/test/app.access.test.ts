@@ -208,9 +208,13 @@ async function tourThread(user: User, group: Group, bob: string, root: string, c
   await keys(user, 'Escape');
   await user.press('Close', '[aria-label=Threads].panel');
 
+  await group.api('POST', 'channels/general/messages', { sender: bob, text: 'One more', thread: await group.say('general', user.name, 'W'.repeat(400)) });
+  await go(user, `${link}/threads`);
+  await check('user-threads', '.threads-view .dot');
+
   // The cluster has added the mention. A push links to the reply without its thread.
   await go(user, `${link}/mentions`);
-  await user.click('.mentioned .excerpt');
+  await user.click('.mentioned:last-of-type .excerpt');
   await has(user, `.thread ${at(answer)}.target`);
   await go(user, group.url('general', answer));
   await user.until('the address of the thread', (end) => location.hash.endsWith(end), `/thread/${root}/${answer}`);

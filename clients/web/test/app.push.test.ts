@@ -170,6 +170,24 @@ test('push notifications', async (context) => {
     await shows();
   });
 
+  await context.test('lead to a reply, and stay until its thread is read', async () => {
+    const root = await group.say('general', ann, 'Who has the key?');
+    await user.page.evaluate(() => dispatchEvent(new Event('blur')));
+    await devicesWhen(ann, ({ active }) => !active);
+    const { place } = await group.api<{ place: string }>('POST', 'channels/general/messages', { sender: bob, text: 'I have it', thread: root });
+    await user.sees('.thread-link', '1 unread');
+    await relay('I have it');
+    await api('PUT', `../users/${ann}/groups/${group.name}/channels/general/read`, {});
+    await user.page.reload();
+    await isKnownToWorker(user);
+    await user.sees('.thread-link', '1 unread');
+    assert.equal(await worker.click('I have it'), 'focused');
+    await user.sees('.thread .message.target', 'I have it');
+    assert.equal(user.page.url(), group.url('general', `thread/${root}/${place}`));
+    await has(user, '.threads-row:not(.has-unread)');
+    await user.press('Close', '.thread');
+  });
+
   await context.test('are withdrawn silently, and show something even if malformed', async () => {
     const push = { id: 'tag', group: group.name, channel: 'other', epoch: 1, seq: 9, title: 'other' };
     await worker.deliver(JSON.stringify({ ...push, body: 'Secret' }));

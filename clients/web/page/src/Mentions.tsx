@@ -1,31 +1,27 @@
 // The messages that mention the user, across all groups.
-import type { Client, Entry, Listed, Mention } from '@throng/client';
+import type { Client, Mention } from '@throng/client';
 import { useChannelList, useClient, useIsListPartial } from '@throng/client/react';
 import { ArrowLeft, AtSign } from 'lucide-react';
-import { type ReactElement, useCallback, useMemo, useState } from 'react';
+import { type ReactElement, useCallback, useState } from 'react';
 import { Excerpt } from './content/Excerpt.tsx';
 import { labelOf } from './format.ts';
 import type { ConversationId } from './site.ts';
+import { useMessages } from './state/messages.ts';
 import { goHome } from './state/route.ts';
 import { keyOf } from './state/session.ts';
-import { countsOf, readOf, withoutHidden } from './state/unread.ts';
+import { countsOf, readOf } from './state/unread.ts';
 import { IconButton } from './ui/IconButton.tsx';
-import { type LoadState, useLoad } from './ui/useLoad.ts';
-import { useThrottled } from './ui/useThrottled.ts';
+import { useLoad } from './ui/useLoad.ts';
 
 /** The most active groups, which are searched. Each one costs a request. */
 const GROUPS_MAX = 50;
 const PAGE_SIZE = 30;
 const MENTIONS_MAX = 150;
-/** The row of a busy channel changes all the time, and each change costs two requests. */
-const REREAD_EVERY_MS = 2_000;
 
 interface MentionResults {
   newest: (Mention & ConversationId)[];
   hasMore: boolean;
 }
-
-type MentionedMessages = { conversation: ConversationId; entry: Entry }[];
 
 /** Reads the newest mentions in one group: one more than `limit`, if there are as many. */
 async function mentionsIn(client: Client, group: string, limit: number): Promise<(Mention & ConversationId)[]> {
@@ -43,30 +39,6 @@ async function find(client: Client, groups: string[], limit: number): Promise<Me
   return { newest: all.sort((a, b) => b.time.getTime() - a.time.getTime()).slice(0, limit), hasMore: all.length > limit };
 }
 
-/** The messages of some mentions. Editing, removing or hiding one changes the row of its channel, which is then read again. */
-function useMessages(results: MentionResults | undefined): LoadState<MentionedMessages | undefined> {
-  const client = useClient();
-  const rows = useThrottled(useChannelList(), REREAD_EVERY_MS);
-  const cache = useMemo(() => results && new WeakMap<Listed, MentionedMessages>(), [results]);
-  // biome-ignore lint/correctness/useExhaustiveDependencies: `rows` signals a change of any row
-  const load = useCallback(async () => {
-    if (!results) return undefined;
-    const read = async ({ group, channel, position }: Mention & ConversationId): Promise<MentionedMessages> => {
-      const [conversation, row] = [{ group, channel }, client.list.get(group, channel)];
-      const cached = row && cache?.get(row);
-      if (cached) return cached;
-      const seqs = results.newest.filter((other) => keyOf(other) === keyOf(conversation)).map((other) => other.position.seq);
-      const entries = await withoutHidden(client, conversation, await client.messages(group, channel, position.epoch, seqs));
-      const mentioned = entries.filter((entry) => entry.hole === 'none').map((entry) => ({ conversation, entry }));
-      if (row) cache?.set(row, mentioned);
-      return mentioned;
-    };
-    const all = await Promise.all([...new Map(results.newest.map((mention) => [keyOf(mention), mention])).values()].map(read));
-    return all.flat().sort((a, b) => b.entry.at - a.entry.at);
-  }, [client, results, cache, rows]);
-  return useLoad(load);
-}
-
 export function Mentions(): ReactElement {
   const client = useClient();
   const rows = useChannelList();
@@ -78,7 +50,8 @@ export function Mentions(): ReactElement {
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `unread` signals a new mention, and one of `isPartial` the end of an outage
   const load = useCallback(() => find(client, groups.split('\n').filter(Boolean), limit), [client, groups, limit, unread, isPartial]);
   const { data: results, error: findError } = useLoad(load);
-  const { data: mentioned, error: readError } = useMessages(results);
+  const { data, error: readError } = useMessages(results?.newest);
+  const mentioned = data?.flatMap(({ conversation, entry }) => (entry?.hole === 'none' ? { conversation, entry } : [])).sort((a, b) => b.entry.at - a.entry.at);
   return (
     <main className="mentions-view">
       <header className="bar">

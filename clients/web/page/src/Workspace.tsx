@@ -8,7 +8,7 @@ import { Conversation } from './conversation/Conversation.tsx';
 import { delaysSends } from './conversation/Delay.tsx';
 import { endOf, rateLimitTextOf } from './errors.ts';
 import { Mentions } from './Mentions.tsx';
-import { useBadgeTitle, useDesktopNotifications } from './notifications/alerts.ts';
+import { useBadgeTitle, useDesktopNotifications, useReplyNotifications } from './notifications/alerts.ts';
 import { deviceName, useDevice } from './notifications/device.ts';
 import { useLocalMutes } from './notifications/mutes.ts';
 import { useBlockSync } from './people/direct.ts';
@@ -20,6 +20,7 @@ import { startPictureRevalidation } from './state/pictureCache.ts';
 import { route } from './state/route.ts';
 import { signedIn, storeName } from './state/session.ts';
 import { isStorageFull, useStore } from './state/store.ts';
+import { Threads } from './Threads.tsx';
 import { Overlay } from './ui/Overlay.tsx';
 import { showWarning, Toasts } from './ui/Toasts.tsx';
 import { Home } from './Welcome.tsx';
@@ -47,6 +48,7 @@ export function Workspace({ user }: { user: string }): ReactNode {
         <Sidebar />
         {view === 'home' && <Home user={user} />}
         {view === 'mentions' && <Mentions />}
+        {view === 'threads' && <Threads />}
         {typeof view === 'object' && <Conversation key={view.group} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />}
       </div>
       <Background />
@@ -63,6 +65,7 @@ function Background(): null {
   const isFull = useStore(isStorageFull);
   useBadgeTitle();
   useDesktopNotifications();
+  useReplyNotifications();
   useLocalMutes();
   useDevice();
   usePush();

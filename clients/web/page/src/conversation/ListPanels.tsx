@@ -4,21 +4,28 @@ import { useClient, usePins } from '@throng/client/react';
 import { PinOff } from 'lucide-react';
 import { type ReactElement, useCallback, useState } from 'react';
 import { Excerpt } from '../content/Excerpt.tsx';
+import { ThreadExcerpt } from '../content/ThreadExcerpt.tsx';
 import { describe } from '../errors.ts';
-import { repliesOf } from '../format.ts';
 import type { ConversationId } from '../site.ts';
+import { useChannel } from '../state/chat.ts';
 import { withoutHidden } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { closeAfterLink, Panel } from '../ui/Panel.tsx';
 import { useLoad } from '../ui/useLoad.ts';
+import { useThrottled } from '../ui/useThrottled.ts';
 import { type MessageScope, setPinned } from './actions.ts';
 
 const PAGE_SIZE = 30;
+/** A busy channel changes all the time, and each change costs at least two requests. */
+const REREAD_EVERY_MS = 3_000;
 
-/** The list is read when it opens. Following it would cost each viewer a request per published reply. */
+/** The list is read again when the log grows, as by a reply or a removal, and when the user hides a message. */
 export function ThreadsPanel({ conversation, onClose }: { conversation: ConversationId; onClose: () => void }): ReactElement {
   const client = useClient();
   const [limit, setLimit] = useState(PAGE_SIZE);
+  const { channel, messages } = useChannel(conversation);
+  const version = useThrottled(`${channel.head} ${messages.length}`, REREAD_EVERY_MS);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `version` signals a change
   const load = useCallback(async () => {
     const roots: Entry[] = [];
     let before: number | undefined;
@@ -28,13 +35,13 @@ export function ThreadsPanel({ conversation, onClose }: { conversation: Conversa
       before = page.next;
     } while (before && roots.length < limit);
     return { roots: await withoutHidden(client, conversation, roots), hasMore: before !== undefined };
-  }, [client, conversation, limit]);
+  }, [client, conversation, limit, version]);
   const { data, error } = useLoad(load);
   return (
     <Panel title="Threads" onClose={onClose}>
       <div className="results">
         {data?.roots.map((entry) => (
-          <Excerpt key={entry.seq} conversation={conversation} entry={entry} to={{ ...conversation, thread: entry.position }} footer={repliesOf(entry)} />
+          <ThreadExcerpt key={entry.seq} id={{ ...conversation, root: entry.position }} entry={entry} />
         ))}
         {data?.hasMore && (
           <button type="button" className="button" onClick={() => setLimit(limit + PAGE_SIZE)}>

@@ -3,7 +3,7 @@
 import { type Attachment, type Entry, isDirect, type Outgoing, type Position, type ShownReaction, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Check, CheckCheck, Clock, CornerUpRight, Ellipsis, MessagesSquare, SmilePlus } from 'lucide-react';
-import { type MouseEvent, memo, type ReactElement, type ReactNode } from 'react';
+import { type MouseEvent, memo, type ReactElement } from 'react';
 import { restoreText } from '../composer/drafts.ts';
 import { reattach } from '../composer/uploads.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
@@ -17,7 +17,8 @@ import { briefTimeOf, fullTimeOf, repliesOf, timeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
 import type { ConversationId } from '../site.ts';
-import { routeTo } from '../state/route.ts';
+import { useUserThread } from '../state/chat.ts';
+import { routeTo, routeToThread } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
@@ -50,7 +51,7 @@ interface Props {
 
 export const Message = memo(function Message({ entry, reactions, original, isContinued, isRun, isTarget, tick, scope }: Props): ReactElement {
   const { user } = useClient();
-  const { quote, mentions, time } = entry;
+  const { quote, mentions, time, annotations } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
   const { root } = scope.conversation;
   // The cluster adds a root's author to the mentions of every reply, which would highlight the whole thread.
@@ -110,20 +111,22 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         )}
       </div>
       {reactions.length > 0 && <Reactions entry={entry} counted={reactions} scope={scope} />}
-      {scope.hasThreads && !root && <ThreadLink entry={entry} conversation={scope.conversation} />}
+      {scope.hasThreads && !root && (annotations?.replies || annotations?.threadRoot) && <ThreadLink entry={entry} conversation={scope.conversation} />}
       {!isGone && <Toolbar entry={entry} scope={scope} />}
     </article>
   );
 });
 
 /** Leads from a root to its replies, or from a reply that is also in the channel to its thread. */
-function ThreadLink({ entry, conversation }: { entry: Entry; conversation: ConversationId }): ReactNode {
+function ThreadLink({ entry, conversation }: { entry: Entry; conversation: ConversationId }): ReactElement {
   const replies = repliesOf(entry);
-  if (!replies && !entry.annotations?.threadRoot) return null;
+  const id = { ...conversation, root: entry.position };
+  const thread = useUserThread(id);
   return (
-    <Link className="thread-link link" to={replies ? { ...conversation, thread: entry.position } : routeTo(conversation, entry)}>
+    <Link className="thread-link link" to={replies ? routeToThread(thread ?? id) : routeTo(conversation, entry)}>
       <MessagesSquare size={14} />
       {replies ?? 'View thread'}
+      {thread?.firstUnread && <b className="pill">{thread.unread} unread</b>}
     </Link>
   );
 }

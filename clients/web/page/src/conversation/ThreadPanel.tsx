@@ -1,21 +1,25 @@
 // A thread beside its channel: the root, the replies and a composer of its own.
 import type { Entry, Position } from '@throng/client';
-import { useClient, useThread } from '@throng/client/react';
-import { type KeyboardEvent, type ReactElement, type ReactNode, useCallback, useEffect, useMemo, useRef } from 'react';
+import { useClient, useSupports, useThread } from '@throng/client/react';
+import { type KeyboardEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { dropHandlers } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe } from '../errors.ts';
 import { plural } from '../format.ts';
+import { useUserThread } from '../state/chat.ts';
+import type { ThreadId } from '../state/route.ts';
 import { withoutHidden } from '../state/unread.ts';
 import { ErrorBoundary } from '../ui/ErrorBoundary.tsx';
 import { moveFocus } from '../ui/Menu.tsx';
 import { Panel } from '../ui/Panel.tsx';
+import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 import type { Access } from './access.ts';
 import type { MessageScope } from './actions.ts';
 import { Message, PendingMessage } from './Message.tsx';
 import { isRemoved } from './rows.ts';
+import { useThreadReading } from './useThreadReading.ts';
 
 /** A link loads this many replies on its way back to an older one. One that is older still is read alone. */
 const SEARCHED_MAX = 600;
@@ -60,9 +64,11 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const hasLinked = [...distant, ...messages].some((entry) => entry.seq === linked);
   // biome-ignore lint/correctness/useExhaustiveDependencies: each page leads to the next
   useEffect(() => void (mustSearch && loadOlder()), [mustSearch, first]);
-  useEffect(() => {
+  // Before the next frame, which would count the newest replies as read.
+  useLayoutEffect(() => {
     if (hasLinked) scroller.current?.querySelector(`[data-seq="${linked}"]`)?.scrollIntoView({ block: 'nearest' });
   }, [hasLinked, linked]);
+  const onScroll = useThreadReading(conversation, scroller, !isLoading && !mustSearch);
 
   const onKeyDown = (event: KeyboardEvent<HTMLElement>): void => {
     if (event.altKey) return;
@@ -86,10 +92,19 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const count = hasOlder ? Math.max(messages.length, root?.annotations?.replies?.count ?? 0) : messages.length;
   const next = outgoing.find(({ refused }) => !refused);
   return (
-    <Panel title="Thread" className="thread" hasAddress onClose={onClose}>
+    <Panel title="Thread" className="thread" hasAddress tools={<FollowButton id={conversation} root={root} />} onClose={onClose}>
       {children}
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages */}
-      <div ref={scroller} className="replies" role="log" aria-label="Replies" tabIndex={0} onKeyDown={onKeyDown} {...dropHandlers(client, conversation)}>
+      <div
+        ref={scroller}
+        className="replies"
+        role="log"
+        aria-label="Replies"
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages
+        tabIndex={0}
+        onScroll={onScroll}
+        onKeyDown={onKeyDown}
+        {...dropHandlers(client, conversation)}
+      >
         <div>
           {root && render(root)}
           <p className="day">{error ? describe(error) : isLoading ? 'Loading…' : count > 0 ? plural(count, 'reply', 'replies') : 'No replies yet'}</p>
@@ -114,5 +129,29 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
         onSent={() => scroller.current?.scrollTo(0, 0)}
       />
     </Panel>
+  );
+}
+
+function FollowButton({ id, root }: { id: ThreadId; root: Entry | undefined }): ReactNode {
+  const client = useClient();
+  const listed = useUserThread(id)?.following;
+  // The user's choice shows until the list has it. A thread without replies is not listed, and its author will follow it by default.
+  const [choice, setChoice] = useState<boolean>();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `listed` signals a change, also on another device
+  useEffect(() => setChoice(undefined), [listed]);
+  const isFollowing = choice ?? listed ?? (root?.senderNumber === client.userNumber && !root.annotations?.replies);
+  const toggle = (): void => {
+    setChoice(!isFollowing);
+    client[isFollowing ? 'unfollowThread' : 'followThread'](id.group, id.channel, id.root).catch((error) => {
+      setChoice(undefined);
+      showError(error);
+    });
+  };
+  return (
+    useSupports('UpdateThread') && (
+      <button type="button" className="button" onClick={toggle}>
+        {isFollowing ? 'Unfollow' : 'Follow'}
+      </button>
+    )
   );
 }

@@ -2,8 +2,8 @@
 import { defaultRangeExtractor, type Range, useVirtualizer } from '@tanstack/react-virtual';
 import type { Channel } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { type RefObject, useCallback, useEffect, useLayoutEffect, useRef, useState } from 'react';
-import { usePageFocus } from '../state/focus.ts';
+import { type RefObject, useCallback, useLayoutEffect, useState } from 'react';
+import { useSampling } from '../state/focus.ts';
 import { useStore } from '../state/store.ts';
 import type { Reader } from './reader.ts';
 import { estimateOf, type Segment } from './rows.ts';
@@ -13,8 +13,6 @@ import { isAboveReader, type List, Viewport } from './viewport.ts';
 export const HEADER_PX = 190;
 /** The list remembers the height of every row that it has rendered. Beyond this many rows that no longer exist, it forgets those. */
 const STALE_SIZES_MAX = 2_000;
-/** After one of these events, a dialog or a panel may have stopped covering the log. */
-const REVEAL_EVENTS = ['focusin', 'click', 'keyup'];
 
 interface Options {
   scroller: RefObject<HTMLDivElement | null>;
@@ -69,7 +67,7 @@ export function useScrolling({ scroller, channel, segment, reader, focused }: Op
     if (scroller.current && list.scrollRect?.height) viewport.arrange({ element: scroller.current, list, segment, target });
   }, [target, rows, list.getTotalSize(), list.scrollRect?.height]);
 
-  const requestSample: () => void = useFrame(() => {
+  const requestSample: () => void = useSampling(() => {
     if (!scroller.current) return;
     // A catch-up can end without a render.
     if (viewport.isCatchingUp()) requestSample();
@@ -77,30 +75,10 @@ export function useScrolling({ scroller, channel, segment, reader, focused }: Op
   });
   // Each render is sampled, and so is the arrival at a row.
   useStore(viewport.scrollTarget);
-  useLayoutEffect(() => void requestSample());
-  usePageFocus(requestSample);
-  useEffect(() => {
-    const abort = new AbortController();
-    for (const type of REVEAL_EVENTS) addEventListener(type, requestSample, { signal: abort.signal });
-    return () => abort.abort();
-  }, [requestSample]);
 
   const onScroll = (): void => {
     if (scroller.current) viewport.scrolled(scroller.current);
     requestSample();
   };
   return { list, onScroll, isAtEnd: useStore(viewport.isFollowing), hasUnreadAbove: useStore(viewport.hasUnreadAbove) };
-}
-
-/** Returns a stable function that runs the latest `work` in the next frame, once. */
-function useFrame(work: () => void): () => void {
-  const latest = useRef(work);
-  const frame = useRef(0);
-  latest.current = work;
-  return useCallback(() => {
-    frame.current ||= requestAnimationFrame(() => {
-      frame.current = 0;
-      latest.current();
-    });
-  }, []);
 }

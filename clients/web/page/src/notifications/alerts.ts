@@ -1,11 +1,12 @@
 // The badge count in the window's title, and desktop notifications.
-import { type ChannelList, type Client, decide, type Listed, type QuietHours, type Relevance } from '@throng/client';
-import { useChannelList, useClient } from '@throng/client/react';
+import { type ChannelList, type Client, decide, type Listed, type QuietHours, type Relevance, type UserThread } from '@throng/client';
+import { useChannelList, useClient, useThreadList } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
 import { isPushOn } from '../push/registration.ts';
 import { isPageFocused } from '../state/focus.ts';
-import { navigate } from '../state/route.ts';
+import type { Route } from '../state/path.ts';
+import { navigate, routeToThread } from '../state/route.ts';
 import { conversationOf, keyOf } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { countsOf, localReads } from '../state/unread.ts';
@@ -17,11 +18,14 @@ import { quietHoursReader, withQuietHours } from './quiet.ts';
 const personalOf = (row: Listed): number => Math.min(badgeOf(row), countsOf(row)[row.peer ? 'unread' : 'mentions']);
 
 export function useBadgeTitle(): void {
+  const { list } = useClient();
+  const threadList = useThreadList();
   const rows = useChannelList().filter((row) => row.badge > 0);
   useStore(localMutes.store);
   useStore(localReads.store);
-  const badge = rows.reduce((sum, row) => sum + badgeOf(row), 0);
-  const personal = rows.reduce((sum, row) => sum + personalOf(row), 0);
+  const badge = rows.reduce((sum, row) => sum + badgeOf(row), threadList.badge);
+  const inThreads = threadList.threads.map(({ group, channel, badge, mentions }) => (list.get(group, channel)?.peer ? badge : Math.min(badge, mentions)));
+  const personal = [...rows.map(personalOf), ...inThreads].reduce((sum, count) => sum + count, 0);
   useEffect(() => {
     document.title = [badge > 0 && `(${badge})`, personal > 0 && `@${personal}`, 'throng'].filter(Boolean).join(' ');
   }, [badge, personal]);
@@ -93,11 +97,46 @@ async function announce(client: Client, { row, mentions }: Arrival, quietHours: 
   const isAdmitted = mentions === 0 ? admits('ordinary') : admits('mention') || (admits('named') && (await isNamed()));
   if (!isAdmitted || !mayNotify()) return;
   const titlePrefix = row.peer ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
-  // Browsers on phones throw: they show notifications only from a service worker.
-  const notification = new Notification(`${titlePrefix} ${labelOf(row)}`, { tag: `${client.user}\n${keyOf(row)}`, icon: '/icon.svg' });
-  shown.set(keyOf(row), notification);
+  shown.set(keyOf(row), show(`${titlePrefix} ${labelOf(row)}`, `${client.user}\n${keyOf(row)}`, row));
+}
+
+/** Browsers on phones throw: they show notifications only from a service worker. */
+function show(title: string, tag: string, to: Route): Notification {
+  const notification = new Notification(title, { tag, icon: '/icon.svg' });
   notification.onclick = () => {
     focus();
-    navigate(row);
+    navigate(to);
   };
+  return notification;
+}
+
+/** Like {@link useDesktopNotifications}, for the replies that raise the badge of one of the user's threads. */
+export function useReplyNotifications(): void {
+  const client = useClient();
+  useEffect(() => {
+    const list = client.threadList();
+    const shownReplies = new Map<string, Notification>();
+    const readQuietHours = quietHoursReader(async () => (await client.notifications('global')).quietHours);
+    let before: Map<string, UserThread> | undefined;
+    const announceReply = async (key: string, thread: UserThread): Promise<void> => {
+      const [hours, row] = [await readQuietHours(), client.list.get(thread.group, thread.channel)];
+      if (!row || !before?.get(key)?.badge || !mayNotify()) return;
+      // The badge has applied the channel's level, so only quiet hours remain to be checked.
+      if (!decide(withQuietHours(row.group, levelOf(row), hours), row.level === 'named' ? 'named' : 'mention', new Date(client.now)).notify) return;
+      shownReplies.set(key, show(`New reply ${row.peer ? 'from' : 'in'} ${labelOf(row)}`, `${client.user}\n${key}`, routeToThread(thread)));
+    };
+    list.on(() => {
+      if (list.error) return;
+      const known = before;
+      before = new Map(list.threads.map((thread) => [keyOf(thread), thread]));
+      for (const [key, notification] of shownReplies) if (!before.get(key)?.badge && shownReplies.delete(key)) notification.close();
+      // The unread replies of the first list are old ones, and so are those that a higher level adds to the badge.
+      if (!known || !mayNotify()) return;
+      for (const [key, thread] of before) {
+        const { badge = 0, lastReply = 0 } = known.get(key) ?? {};
+        if (thread.badge > badge && thread.lastReply > lastReply) announceReply(key, thread).catch(failed);
+      }
+    });
+    return list.close;
+  }, [client]);
 }

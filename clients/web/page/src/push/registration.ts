@@ -24,7 +24,7 @@ async function register(client: Client, subscription: PushSubscription | null): 
   // Some systems append a variant that BCP 47 does not allow, as in `en-US@posix`.
   const language = /^[a-z\d-]{0,35}/i.exec(navigator.language)?.[0];
   registered = undefined;
-  await client.registerDevice({ language, subscription });
+  await client.registerDevice({ language, subscription, threadBadge: true });
   registered = subscription?.endpoint ?? '';
 }
 

@@ -1,5 +1,5 @@
 // The work of a window whose user gets this browser's pushes: it follows clicks on notifications, closes obsolete ones and sets the badge.
-import type { Client } from '@throng/client';
+import type { Client, ThreadList } from '@throng/client';
 import type { Push } from '@throng/client/push';
 import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
@@ -29,13 +29,14 @@ function watchPushes(client: Client): () => void {
   const { signal } = ended;
   const released = new Promise((resolve) => signal.addEventListener('abort', resolve));
   const failed = (error: unknown): void => console.info(`throng: notifications were not updated: ${error}`);
-  const update = (): void => void closeRead(client).catch(failed);
+  const threadList = client.threadList();
+  const update = (): void => void closeRead(client, threadList).catch(failed);
   const review = (): void => void (client.state.is === 'open' && closeObsolete(client, signal).catch(failed));
   // Hiding or removing an unread message lowers the count, and no push may follow while the app is open.
   let unread = 0;
   const onListChange = (): void => {
     const before = unread;
-    unread = client.list.snapshot.reduce((sum, row) => sum + row.unread, 0);
+    unread = client.list.snapshot.reduce((sum, row) => sum + row.unread, threadList.unread);
     update();
     if (unread < before) review();
   };
@@ -52,7 +53,8 @@ function watchPushes(client: Client): () => void {
   void navigator.serviceWorker.ready.then(({ active }) => active?.postMessage('id'));
   // The cluster holds pushes back while the user is active, and this window shows no notifications of its own.
   addEventListener('blur', () => client.setActive(false), { signal });
-  const stops = [client.on('state', review), client.on('list', onListChange), localReads.store.subscribe(update), () => ended.abort()];
+  threadList.on(onListChange);
+  const stops = [client.on('state', review), client.on('list', onListChange), localReads.store.subscribe(update), threadList.close, () => ended.abort()];
   review();
   update();
   return () => {
@@ -65,15 +67,21 @@ const shown = async (): Promise<Notification[]> => (await (await workerRegistrat
 const messageOf = (notification: Notification): Push['message'] => (notification.data as Push | null)?.message;
 
 /** Closes the notifications of messages that are read, and sets the badge. It makes no request. */
-async function closeRead({ list }: Client): Promise<void> {
-  if (!list.isCurrent) return;
+async function closeRead({ list }: Client, threadList: ThreadList): Promise<void> {
+  if (!list.isCurrent || threadList.isLoading) return;
   for (const notification of await shown()) {
     const message = messageOf(notification);
     const row = message && list.get(message.group, message.channel);
-    if (row && row.epoch === message.position.epoch && readOf(row) >= message.position.seq) notification.close();
+    if (!row || row.epoch !== message.position.epoch) continue;
+    const { seq } = message.position;
+    // Reading the channel does not read a reply. Only the review can tell whether the message is one.
+    const mayBeReply = threadList.threads.some(
+      ({ group, channel, firstUnread, lastReply }) => group === row.group && channel === row.channel && firstUnread && firstUnread <= seq && seq <= lastReply,
+    );
+    if (readOf(row) >= seq && !mayBeReply) notification.close();
   }
   // Only installed apps have a badge.
-  await navigator.setAppBadge?.(list.snapshot.reduce((sum, row) => sum + (row.badge > 0 ? badgeOf(row) : 0), 0)).catch(() => {});
+  await navigator.setAppBadge?.(list.snapshot.reduce((sum, row) => sum + (row.badge > 0 ? badgeOf(row) : 0), threadList.badge)).catch(() => {});
 }
 
 /** Also finds the messages that were removed, or became inaccessible, while the app was closed or offline. */

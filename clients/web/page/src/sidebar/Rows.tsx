@@ -1,8 +1,8 @@
-// The rows of the sidebar: a section's heading, and a channel with its last message and its badges.
+// The rows of the sidebar: the user's threads, a section's heading, and a channel with its last message and its badges.
 
 import type { Entry, LastMessage, Listed } from '@throng/client';
-import { useClient } from '@throng/client/react';
-import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
+import { useClient, useThreadList } from '@throng/client/react';
+import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, MessagesSquare, Plus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
 import { drafts } from '../composer/drafts.ts';
 import { Summary } from '../content/Excerpt.tsx';
@@ -32,6 +32,25 @@ const BADGE_MAX = 999;
 const LEVEL_LABELS = { all: '', mentions: 'notifies of mentions', named: 'notifies of mentions by name', none: 'muted' };
 
 const capped = (count: number): string => (count > BADGE_MAX ? `${BADGE_MAX}+` : String(count));
+
+/** Leads to the user's threads. As in a channel's row, a count that the title leaves out is grey. */
+export function ThreadsRow({ isOpen }: { isOpen: boolean }): ReactNode {
+  const { unread, mentions, badge, error } = useThreadList();
+  if (error?.code === 'not_supported') return null;
+  return (
+    <Link className={`threads-row${unread > 0 ? ' has-unread' : ''}${badge > 0 ? '' : ' muted'}`} aria-current={isOpen ? 'page' : undefined} to="threads">
+      <MessagesSquare size={18} />
+      <span>
+        Threads
+        {unread > 0 && <span className="visually-hidden">{`, ${unread} unread${mentions > 0 ? `, ${plural(mentions, 'mention')}` : ''}`}</span>}
+      </span>
+      <span className="badges" aria-hidden>
+        {mentions > 0 && <b className="mentions">@{capped(mentions)}</b>}
+        {unread > mentions && <b className="count">{capped(unread)}</b>}
+      </span>
+    </Link>
+  );
+}
 
 export function SectionRow({ section, tabIndex, onToggle }: { section: Section; tabIndex: number; onToggle: () => void }): ReactElement {
   const client = useClient();

@@ -17,6 +17,7 @@ import { showError } from '../ui/Toasts.tsx';
 import { Account } from './Account.tsx';
 import { ChannelList } from './ChannelList.tsx';
 import { BrowseGroups, CreateGroup, StartDirectChat } from './GroupDialogs.tsx';
+import { ThreadsRow } from './Rows.tsx';
 import { findRows, type Item, itemsOf } from './sections.ts';
 
 /** The most active direct chats, which are also found by display names. */
@@ -90,6 +91,7 @@ export function Sidebar(): ReactElement {
         onChange={(event) => setFilter(event.currentTarget.value)}
         onKeyDown={onSearchKey}
       />
+      <ThreadsRow isOpen={view === 'threads'} />
       <ChannelList items={items} openKey={openKey} focusRequest={focusRequest} search={search} onToggle={toggle}>
         {items.length === 0 && client.list.isCurrent && !isPartial && (
           <p className="empty">{filter ? 'No channel has this name.' : 'You are in no group yet.'}</p>

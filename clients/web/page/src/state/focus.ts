@@ -1,5 +1,8 @@
 // Whether the user can be looking at this window.
-import { useEffect } from 'react';
+import { useCallback, useEffect, useLayoutEffect, useRef } from 'react';
+
+/** After one of these events, a dialog or a panel may have stopped covering an element. */
+const REVEAL_EVENTS = ['focusin', 'click', 'keyup'];
 
 export const isPageFocused = (): boolean => document.visibilityState === 'visible' && document.hasFocus();
 
@@ -20,4 +23,25 @@ export function usePageFocus(onFocus: () => void): void {
       document.removeEventListener('visibilitychange', check);
     };
   }, [onFocus]);
+}
+
+/** Runs the latest `sample` in the frame after each render, and whenever the user may have come to see more. Returns a stable function that requests a run. */
+export function useSampling(sample: () => void): () => void {
+  const latest = useRef(sample);
+  const frame = useRef(0);
+  latest.current = sample;
+  const request = useCallback(() => {
+    frame.current ||= requestAnimationFrame(() => {
+      frame.current = 0;
+      latest.current();
+    });
+  }, []);
+  useLayoutEffect(() => void request());
+  usePageFocus(request);
+  useEffect(() => {
+    const abort = new AbortController();
+    for (const type of REVEAL_EVENTS) addEventListener(type, request, { signal: abort.signal });
+    return () => abort.abort();
+  }, [request]);
+  return request;
 }

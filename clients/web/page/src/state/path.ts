@@ -3,7 +3,7 @@ import type { Position } from '@throng/client';
 import type { ConversationId } from '../site.ts';
 
 /** With a `thread`, `message` is one of its replies. */
-export type Route = 'home' | 'mentions' | (ConversationId & { thread?: Position | undefined; message?: Position | undefined });
+export type Route = 'home' | 'mentions' | 'threads' | (ConversationId & { thread?: Position | undefined; message?: Position | undefined });
 
 export function pathOf(to: Route): string {
   if (typeof to === 'string') return to === 'home' ? '' : `/${to}`;

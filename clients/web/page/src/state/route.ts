@@ -1,9 +1,12 @@
-// The address of the current view: `#KEY`, `#KEY/mentions` or `#KEY/group/channel`, then optionally `/thread/epoch-seq`, and `/epoch-seq` for a message.
-import type { Entry, Position } from '@throng/client';
+// The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/threads` or `#KEY/group/channel`.
+// A channel may be followed by `/thread/epoch-seq`, and by `/epoch-seq` for a message.
+import type { Entry, Position, UserThread } from '@throng/client';
 import { isName } from '../format.ts';
 import { type ConversationId, key } from '../site.ts';
 import { pathOf, type Route } from './path.ts';
 import { Store } from './store.ts';
+
+export type ThreadId = Pick<UserThread, 'group' | 'channel' | 'root'>;
 
 function positionOf(part = ''): Position | undefined {
   const [, epoch, seq] = /^([1-9]\d{0,8})-([1-9]\d{0,14})$/.exec(part) ?? [];
@@ -13,7 +16,7 @@ function positionOf(part = ''): Position | undefined {
 function parse(): Route {
   try {
     const [, group = '', channel = '', ...rest] = location.hash.split('/').map(decodeURIComponent);
-    if (!isName(group) || !isName(channel)) return group === 'mentions' ? 'mentions' : 'home';
+    if (!isName(group) || !isName(channel)) return group === 'mentions' || group === 'threads' ? group : 'home';
     if (rest[0] === 'thread') return { group, channel, thread: positionOf(rest[1]), message: positionOf(rest[2]) };
     return { group, channel, message: positionOf(rest[0]) };
   } catch {
@@ -80,6 +83,11 @@ export function leaveThread({ group, channel }: ConversationId): void {
 /** The address of a message. That of a reply opens its thread. */
 export function routeTo({ group, channel }: ConversationId, { position, annotations }: Entry): Route {
   return { group, channel, message: position, thread: annotations?.threadRoot ? { epoch: position.epoch, seq: annotations.threadRoot } : undefined };
+}
+
+/** The address of a thread, at its first unread reply if it has one. */
+export function routeToThread({ group, channel, root, firstUnread }: ThreadId & Partial<Pick<UserThread, 'firstUnread'>>): Route {
+  return { group, channel, thread: root, message: firstUnread ? { epoch: root.epoch, seq: firstUnread } : undefined };
 }
 
 /** Returns to the channel list without growing the history, if the list was the previous view. */

@@ -7,6 +7,8 @@ const CHANNELS_MAX = 200;
 /** The pages of history that are searched for the first unread message. */
 const SEARCH_PAGES_MAX = 10;
 const PAGE_MAX = 300;
+/** The kind of a message on the wire. */
+const MESSAGE = 1;
 
 type Counts = Pick<Listed, 'unread' | 'mentions'>;
 
@@ -53,7 +55,7 @@ export const isCounted = (entry: Entry, client: Client): boolean =>
   entry.kind === 'message' && entry.hole === 'none' && !entry.uncounted && entry.senderNumber !== client.userNumber;
 
 /** Drops the messages that the user has hidden. A chat does that by itself, but `history` and `messages` return them. */
-export async function withoutHidden(client: Client, { group, channel }: ConversationId, entries: Entry[]): Promise<Entry[]> {
+export async function withoutHidden<T extends Pick<Entry, 'position'>>(client: Client, { group, channel }: ConversationId, entries: T[]): Promise<T[]> {
   const hidden = new Set((await client.hidden(group, channel)).map(({ epoch, seq }) => `${epoch} ${seq}`));
   return entries.filter(({ position: { epoch, seq } }) => !hidden.has(`${epoch} ${seq}`));
 }
@@ -71,15 +73,18 @@ export async function findUnreadStart(client: Client, row: Listed): Promise<numb
   for (let pages = 0; pages < SEARCH_PAGES_MAX && before > read + 1; pages += 1) {
     // If the first page is not enough, the log has many changes.
     const limit = pages > 0 ? PAGE_MAX : Math.min(PAGE_MAX, 2 * unread + 20);
-    const page = await client
-      .history(row.group, row.channel, { before, limit, skipPublications: true, skipReplies: true, skipRemoved: true })
-      .catch(() => undefined);
-    const candidates = page?.entries.filter((entry) => isCounted(entry, client)) ?? [];
+    // A raw request, because `history` repeats a message's body for each edit.
+    const skips = { skip_publications: true, skip_replies: true, skip_removed: true, skip_superseded: true };
+    const request = { group: row.group, channel: row.channel, anchor: before, direction: 'Before' as const, limit, ...skips };
+    const page = await client.request('History', request).catch(() => undefined);
+    const candidates = (page?.entries ?? [])
+      .filter(({ kind, hole, qualities, sender_number }) => kind === MESSAGE && !hole && !qualities?.uncounted && sender_number !== client.userNumber)
+      .map(({ seq }) => ({ position: { epoch: row.epoch, seq: Number(seq) } }));
     const counted = await withoutHidden(client, row, candidates).catch(() => candidates);
     const first = counted[counted.length - unread];
-    if (first) return first.seq - 1;
+    if (first) return first.position.seq - 1;
     unread -= counted.length;
-    before = page?.entries[0]?.seq ?? 0;
+    before = Number(page?.entries[0]?.seq ?? 0);
   }
   return read;
 }

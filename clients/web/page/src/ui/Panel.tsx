@@ -17,11 +17,13 @@ interface Props {
   className?: string;
   /** Whether it is part of the address, so that Back closes it by itself. */
   hasAddress?: boolean;
+  /** Shown beside the title. */
+  tools?: ReactNode;
   onClose: () => void;
   children: ReactNode;
 }
 
-export function Panel({ title, className = '', hasAddress, onClose, children }: Props): ReactElement {
+export function Panel({ title, className = '', hasAddress, tools, onClose, children }: Props): ReactElement {
   const ref = useRef<HTMLElement>(null);
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
@@ -41,6 +43,7 @@ export function Panel({ title, className = '', hasAddress, onClose, children }: 
     >
       <header className="bar">
         <h2>{title}</h2>
+        {tools}
         <IconButton icon={X} label="Close" onClick={onClose} />
       </header>
       {children}
