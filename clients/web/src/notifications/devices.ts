@@ -21,7 +21,7 @@ export interface DeviceOptions {
   language?: string | undefined;
   /** Whether notifications omit the message text. */
   hidePreviews?: boolean | undefined;
-  /** For an app that shows the user's threads: the badge in its pushes counts a reply until its thread is read, instead of until its channel is. */
+  /** For an app that shows the user's threads: the badge in its pushes includes their unread replies. */
   threadBadge?: boolean | undefined;
 }
 
