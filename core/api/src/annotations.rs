@@ -20,7 +20,7 @@ pub struct Annotations {
     /// For a reply in a thread, the id of its root.
     #[serde(skip_serializing_if = "Option::is_none")]
     thread: Option<String>,
-    /// For the root of a thread, the published summary of its replies. It can be about a second behind.
+    /// For the root of a thread, the published summary of its replies. It can be about a second behind. A removed root keeps it.
     #[serde(skip_serializing_if = "Option::is_none")]
     replies: Option<ThreadSummary>,
     /// The time at which the message was pinned, in Unix milliseconds.

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::{try_join, try_join_all};
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{Membership, UnreadTally};
+use throng_protocol::cluster::{Membership, Memberships, ThreadTotals, UnreadTally};
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::listing::{ListRow, RowLevel};
@@ -37,8 +37,15 @@ pub struct Badge {
     unread: u64,
     /// Unread messages that mention the user.
     mentions: u64,
-    /// The number for an app icon: the unread messages that the notification level of their channel admits, without quiet hours.
+    /// The number for an app icon: the unread messages that the notification level of their channel admits, without quiet hours. It includes
+    /// the unread thread-only replies since the user last read their channel.
     badge: u64,
+    /// Unread replies in the user's threads.
+    thread_unread: u64,
+    /// Unread thread-only replies that mention the user.
+    thread_mentions: u64,
+    /// The badge count of an app that shows the user's threads: a reply counts until its thread is read.
+    badge_with_threads: u64,
     /// Unread messages per group; groups with none are omitted.
     groups: BTreeMap<String, u64>,
     /// With `?channels=true`: the first 1,000 channels with unread messages, by group and name.
@@ -61,7 +68,7 @@ pub struct UnreadChannel {
     unread: u64,
     /// Those that mention the user.
     mentions: u64,
-    /// Its share of the badge count.
+    /// Its share of the badge count, without threads.
     badge: u64,
     /// Its effective level, without quiet hours.
     level: NotificationLevel,
@@ -75,6 +82,7 @@ impl Badge {
         self.unread += row.unread;
         self.mentions += row.mentions;
         self.badge += level.badge(row);
+        self.badge_with_threads += level.badge(row);
         if row.unread == 0 {
             return;
         }
@@ -93,11 +101,18 @@ impl Badge {
             _ => {}
         }
     }
+
+    fn add_threads(&mut self, totals: ThreadTotals) {
+        self.thread_unread += totals.unread;
+        self.thread_mentions += totals.mentions;
+        self.badge += totals.badge_until_channel_read;
+        self.badge_with_threads += totals.badge;
+    }
 }
 
 /// Get a user's unread counts
 ///
-/// The counts are exact and match those on the user's devices. Channels that the user has hidden add nothing and are not listed.
+/// The counts match those on the user's devices. Channels that the user has hidden are not listed, and add only to the counts of threads.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/unread",
@@ -122,12 +137,12 @@ pub async fn count_unread(
     };
     let mut after = None::<GroupId>;
     loop {
-        let max = u32::try_from(GROUPS_LISTED_MAX).unwrap_or(u32::MAX);
-        let page = memberships(&api, &app, number, after, max, true).await?;
+        let page = groups_page(&api, &app, number, after).await?;
         let tally = tally(&api, &app, (&user, number), &page.groups).await?;
         for (group, row, level) in tally.rows(app_default, now_ms()) {
             badge.add(group, &row, level);
         }
+        badge.add_threads(tally.thread_totals(app_default, now_ms()));
         after = page.groups.last().map(|last| last.group.clone());
         if !page.more {
             return Ok(Json(badge));
@@ -135,8 +150,19 @@ pub async fn count_unread(
     }
 }
 
-/// Counts the unread messages in the channels of the given groups.
-async fn tally<'a>(
+/// The user's next groups with their accessible channels, as many as one [`tally`] covers.
+pub async fn groups_page(
+    api: &Api,
+    app: &AppId,
+    number: UserNumber,
+    after: Option<GroupId>,
+) -> Result<Memberships, ApiError> {
+    let max = u32::try_from(GROUPS_LISTED_MAX).unwrap_or(u32::MAX);
+    memberships(api, app, number, after, max, true).await
+}
+
+/// Counts the unread messages and replies in the channels of the given groups.
+pub async fn tally<'a>(
     api: &Api,
     app: &AppId,
     (user, number): (&UserId, UserNumber),

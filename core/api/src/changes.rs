@@ -39,6 +39,9 @@ pub struct NewBody {
     body: Option<String>,
     /// The new mentions; unchanged if omitted.
     mentions: Option<MentionsJson>,
+    /// Makes a message that was sent as `silent` notify, once. It has no effect on other messages. Needs cluster version 5.
+    #[serde(default)]
+    notify: bool,
 }
 
 /// A recall of a message.
@@ -134,6 +137,23 @@ pub struct Expansion {
 
 type Target = (GroupId, ChannelId, String);
 
+/// The actor and the flags of a change.
+#[derive(Default)]
+struct ChangeOptions {
+    actor: Sanctioner,
+    lock: Option<bool>,
+    notify: bool,
+}
+
+impl From<Sanctioner> for ChangeOptions {
+    fn from(actor: Sanctioner) -> Self {
+        Self {
+            actor,
+            ..Self::default()
+        }
+    }
+}
+
 /// Edit a message
 ///
 /// Members may edit their own messages, and those of others with the permission `modify_others`. The app may
@@ -176,7 +196,11 @@ pub async fn modify_message(
         found: resolved.unwrap_or_default(),
     };
     let invalid = fields::of_change(&change.said, body_field);
-    let changed = self::change(&api, caller, target, &headers, (member(new.by), None), change).await;
+    let options = ChangeOptions {
+        notify: new.notify,
+        ..member(new.by).into()
+    };
+    let changed = self::change(&api, caller, target, &headers, options, change).await;
     changed.map_err(|error| error.with_fields(invalid))
 }
 
@@ -213,7 +237,7 @@ pub async fn recall_message(
         caller,
         target,
         &headers,
-        (actor, None),
+        actor.into(),
         Change::Recall.into(),
     )
     .await
@@ -247,7 +271,7 @@ pub async fn delete_message(
         caller,
         target,
         &headers,
-        (actor, None),
+        actor.into(),
         Change::Delete.into(),
     )
     .await
@@ -285,15 +309,11 @@ pub async fn expand_message(
         remove: new.remove,
     };
     let invalid = fields::of_change(&extension_change, &[]);
-    let changed = change(
-        &api,
-        caller,
-        target,
-        &headers,
-        (member(new.by), new.lock),
-        extension_change.into(),
-    )
-    .await;
+    let options = ChangeOptions {
+        lock: new.lock,
+        ..member(new.by).into()
+    };
+    let changed = change(&api, caller, target, &headers, options, extension_change.into()).await;
     changed.map_err(|error| error.with_fields(invalid))
 }
 
@@ -348,7 +368,7 @@ async fn change(
     caller: Caller,
     (group, channel, message): Target,
     headers: &HeaderMap,
-    (actor, lock): (Sanctioner, Option<bool>),
+    ChangeOptions { actor, lock, notify }: ChangeOptions,
     change: StoredChange,
 ) -> Result<Json<ChangeAck>, ApiError> {
     let (note, by) = (actor.note()?, actor.by);
@@ -370,6 +390,7 @@ async fn change(
         change,
         note,
         lock,
+        notify,
     }))
     .to(info.shard);
     let changed = channel_lookup::call(api, &info, request).await?;

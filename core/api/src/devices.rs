@@ -85,6 +85,8 @@ pub struct NewDevice {
     language: Option<String>,
     /// Whether notifications omit the message text; default `false`.
     hide_previews: Option<bool>,
+    /// Whether the badge count in its pushes includes the user's threads; default `false`. Ignored below cluster version 5.
+    thread_badge: Option<bool>,
 }
 
 /// The `keys` of a browser's `PushSubscription.toJSON()`: base64url or base64, with or without padding.
@@ -114,6 +116,7 @@ impl NewDevice {
         }
         device.language = self.language.unwrap_or_default();
         device.hide_previews = self.hide_previews.unwrap_or_default();
+        device.thread_badge = self.thread_badge.unwrap_or_default();
         device.check().map_err(|error| {
             let parent = match error.field {
                 "p256dh" | "auth" => "keys.",

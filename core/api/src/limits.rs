@@ -89,6 +89,9 @@ pub const SIGN_OUT_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Maximum channels listed with a user's unread counts: at most 250 KB.
 pub const UNREAD_LISTED_MAX: usize = 1_000;
 
+/// Maximum pages of a log that one request for messages without changes reads: about 3,000 entries.
+pub const HISTORY_SCAN_PAGES_MAX: usize = 10;
+
 /// How long a presence query waits for a session shard before its users' state is `unknown`. A later state would be outdated.
 pub const PRESENCE_TIMEOUT: Duration = Duration::from_secs(2);
 

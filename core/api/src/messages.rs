@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    Anchor, Append, ChannelRequest, Direction, Entry, Hole, Page, ShardRequest, response,
+    Append, ChannelRequest, Direction, Entry, Hole, Page, ShardRequest, response,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
@@ -28,10 +28,8 @@ use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
 use crate::files::{self, Attachment};
-use crate::input::{Input, Names, Parameters, limit, non_null, pairs};
+use crate::input::{Input, Names, limit, non_null, pairs};
 use crate::message_options::{MessageOptionsJson, extensions};
-#[cfg(test)]
-use crate::openapi::responses::NoChannel;
 use crate::replies::extent;
 use crate::user_numbers::requester;
 use crate::{Api, now_ms};
@@ -59,7 +57,7 @@ pub struct NewMessage {
     /// Replaces the body in push notifications; at most 1,024 bytes. It is never returned to readers.
     #[serde(default)]
     push_text: String,
-    /// Whether the message causes no push notification.
+    /// Whether the message causes no push notification, until an edit sets `notify`.
     #[serde(default)]
     silent: bool,
     /// Makes the message a reply in the thread of the message with this id. Needs cluster version 4.
@@ -119,8 +117,8 @@ pub struct Message {
     target: Option<u64>,
     /// For a message, the seq of its last change; for a change, that of the previous change. 0 if none.
     version: u64,
-    /// `recalled` or `deleted` if the content is gone. For a change, the state of its message, which can also
-    /// be `retention`.
+    /// `recalled` or `deleted` if the content is gone. For a change, the state of its message. It can also be `retention`, for a
+    /// change and for a root in the list of threads.
     hole: Option<&'static str>,
     /// For a message, its key-value extensions; for an `expand` entry, the current values of the keys that it
     /// set.
@@ -216,20 +214,6 @@ impl Messages {
     }
 }
 
-/// The cursor of the next page in `direction`. Pages may be short, so only the ends of the log mark the last
-/// one.
-fn next(page: &Page, direction: Direction) -> Option<String> {
-    let seq = match direction {
-        Direction::After => page.entries.last()?.seq,
-        Direction::Before => page.entries.first()?.seq,
-    };
-    let more = match direction {
-        Direction::After => seq < page.head,
-        Direction::Before => seq > page.oldest,
-    };
-    more.then(|| seq.to_string())
-}
-
 /// Query parameters for reading history.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
@@ -237,13 +221,13 @@ fn next(page: &Page, direction: Direction) -> Option<String> {
 #[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct HistoryQuery {
     /// Return entries after this seq: 0 for the oldest, or the `next` of a page requested with `after`.
-    after: Option<u64>,
+    pub(crate) after: Option<u64>,
     /// Return entries before this seq: the `next` of a page requested without `after`. With neither
     /// parameter, the newest entries are returned.
-    before: Option<u64>,
+    pub(crate) before: Option<u64>,
     /// Page size; default 100. A page of large messages is shorter.
     #[cfg_attr(test, param(minimum = 1, maximum = 300))]
-    limit: Option<u32>,
+    pub(crate) limit: Option<u32>,
 }
 
 impl HistoryQuery {
@@ -361,34 +345,6 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
         return Err(ApiError::invalid(text).with_fields(&["push_text"]));
     }
     Ok(())
-}
-
-/// List the message history of a channel
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/v1/groups/{group}/channels/{channel}/messages",
-    params(HistoryQuery),
-    responses((status = OK, description = "A page of messages", body = Messages), NoChannel),
-))]
-pub async fn list_messages(
-    State(api): State<Api>,
-    caller: Caller,
-    Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(query): Parameters<HistoryQuery>,
-) -> Result<Json<Messages>, ApiError> {
-    let (anchor, direction, limit) = query.parse()?;
-    let info = find_channel(&api, caller.app, group, channel).await?;
-    let request = rpc!(ChannelRequest::Page {
-        anchor: Anchor::Seq(anchor),
-        direction,
-        limit,
-        grant: None,
-        fences: false,
-    })
-    .of(info.shard, info.number);
-    let page = channel_lookup::call(&api, &info, request).await?;
-    let next = next(&page, direction);
-    Ok(Json(Messages::new(page, next)))
 }
 
 /// Get a message

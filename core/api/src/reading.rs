@@ -37,7 +37,7 @@ pub struct ReadPosition {
 
 /// Mark a channel as read for a member
 ///
-/// Takes effect on all of the member's devices. The position only advances, so a retry with `place` is harmless.
+/// Takes effect on all of the member's devices. The position only advances, so a retry with `place` is harmless. Threads stay unread.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/read",
@@ -98,6 +98,7 @@ pub async fn mark_read(
         read,
         back: false,
         name: Some((group, channel)),
+        head: end.seq,
     }];
     let stored = api.call(rpc!(ShardRequest::Read { reads }).to(shard)).await?;
     let [ReadUpTo { position, .. }] = stored[..] else {

@@ -12,9 +12,9 @@ use futures_util::future::BoxFuture;
 use crate::openapi::Operation;
 use crate::{
     Api, access, allowed_reactions, badges, bans, changes, channels, deletion, delivery, devices, direct,
-    directory, display_info, erasure, events, groups, import, list_updates, members, memberships, mentions,
-    messages, moderation, notifications, openapi, presence, profiles, push, rate_limits, reading, removals,
-    retention, roles, settings, signals, user_groups, users, webhooks,
+    directory, display_info, erasure, events, groups, history, import, list_updates, members, memberships,
+    mentions, messages, moderation, notifications, openapi, presence, profiles, push, rate_limits, reading,
+    removals, retention, roles, settings, signals, user_groups, users, webhooks,
 };
 
 /// Declares a tag of the document and its handlers.
@@ -143,7 +143,7 @@ pub const ALL: &[Routes] = &[
     ],
     routes![
         "messages",
-        messages::list_messages,
+        history::list_messages,
         messages::send_message,
         messages::get_message,
         import::import_messages,

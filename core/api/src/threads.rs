@@ -9,7 +9,6 @@ use throng_protocol::ids::{AppId, ChannelId, GroupId, Seq, UserId};
 use throng_protocol::model::MessageIndex;
 use throng_protocol::rpc;
 
-use crate::Api;
 use crate::caller::Caller;
 use crate::changes::{DeleteQuery, position};
 use crate::channel_lookup::{self, channel_for_write};
@@ -20,6 +19,7 @@ use crate::messages::{HistoryQuery, Messages};
 use crate::openapi::responses::{MessageGone, NeedsVersion4, NoChannel, NoMessage};
 use crate::routes::{Routes, routes};
 use crate::user_numbers::requester;
+use crate::{Api, followed_threads};
 
 pub(crate) const ROUTES: Routes = routes![
     "threads and pins",
@@ -27,7 +27,11 @@ pub(crate) const ROUTES: Routes = routes![
     list_threads,
     list_pins,
     pin_message,
-    unpin_message
+    unpin_message,
+    followed_threads::list_user_threads,
+    followed_threads::follow_thread,
+    followed_threads::unfollow_thread,
+    followed_threads::mark_thread_read
 ];
 
 /// Whether a message is pinned.
@@ -62,7 +66,8 @@ async fn list_replies(
 
 /// List the threads of a channel
 ///
-/// Returns their roots. `after` and `before` refer to the seq of a root's last reply, as published in its `annotations`.
+/// Returns their roots, from cluster version 5 on also removed ones. `after` and `before` refer to the seq of a root's last reply, as
+/// published in its `annotations`.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/threads",
@@ -185,7 +190,7 @@ async fn list(
 }
 
 /// Executes an operation as a member or as the app.
-async fn call<T>(
+pub async fn call<T>(
     api: &Api,
     app: &AppId,
     (group, channel): (GroupId, ChannelId),

@@ -51,9 +51,11 @@ async fn totals_omit_hidden_channels(cluster: &Cluster, ann: &Client, bob: &Clie
         crew.send(bob, "hi").await;
     }
     expect(4).await;
-    let both = json!({"unread": 5, "mentions": 0, "badge": 5, "groups": {"crew": 4, "town": 1}});
+    let both = json!({"unread": 5, "mentions": 0, "badge": 5, "thread_unread": 0, "thread_mentions": 0, "badge_with_threads": 5,
+        "groups": {"crew": 4, "town": 1}});
     assert_eq!(cluster.get("users/ann/unread"), both);
-    let none = json!({"unread": 0, "mentions": 0, "badge": 0, "groups": {}});
+    let none = json!({"unread": 0, "mentions": 0, "badge": 0, "thread_unread": 0, "thread_mentions": 0, "badge_with_threads": 0,
+        "groups": {}});
     assert_eq!(cluster.get("users/nobody/unread"), none);
 
     // Only a message that the user can read brings a hidden channel back.

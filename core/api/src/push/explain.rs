@@ -150,6 +150,9 @@ fn summary(explanation: &Explanation) -> String {
     let message = match explanation.kind {
         // A target who is not mentioned needs this level, and the explanation does not distinguish the two.
         RoundKind::Named if user_level == Some(notify::NotifyLevel::All) => "every message",
+        RoundKind::Named if user_level == Some(notify::NotifyLevel::Mentions) => {
+            "a message that mentions the user, or a reply in a followed thread"
+        }
         RoundKind::Named => "a message that mentions the user",
         RoundKind::Wide => "a mention of everybody, a role or a user group",
         RoundKind::Ordinary => "a message that does not mention the user",
@@ -163,7 +166,7 @@ fn summary(explanation: &Explanation) -> String {
     let reason = match skip {
         Skip::Removed => "the message was recalled or deleted",
         Skip::Silent => "the sender has marked the message as silent",
-        Skip::Uncounted => "the message does not count as unread",
+        Skip::Uncounted => "the message does not count as unread for the user",
         Skip::Expired => &format!(
             "the message is older than {} hours",
             MESSAGE_AGE_MS_MAX / 3_600_000
@@ -178,7 +181,8 @@ fn summary(explanation: &Explanation) -> String {
         Skip::Level
             if explanation.kind == RoundKind::Named && user_level != Some(notify::NotifyLevel::None) =>
         {
-            &format!("{level} excludes the message; a target who is not mentioned needs the level `all`")
+            let needs = "a follower of its thread needs `mentions`, and a target who is not mentioned needs the level `all`";
+            &format!("{level} excludes the message; {needs}")
         }
         Skip::Level => &format!("{level} excludes the message"),
         Skip::Read => "the user has read the message",

@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use throng_protocol::cluster::{DeviceOperation, Request};
 use throng_transport::clock::now_ms;
 
 use crate::support::{TIMEOUT, World};
@@ -180,5 +181,19 @@ async fn a_token_has_one_owner_and_sign_out_and_erasure_remove_devices() {
     assert!(names(&world, "bob").await.is_empty());
     register(&world, "ann", "phone", phone("resold")).await;
     assert_eq!(names(&world, "ann").await, ["phone", "tablet"]);
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_opts_in_to_the_badge_with_threads() {
+    let world = World::start().await;
+    for (device, expected) in [(json!({"thread_badge": true}), true), (json!({}), false)] {
+        register(&world, "ann", "phone", device).await;
+        let is_expected = |request: &Request| {
+            matches!(request, Request::Devices(request)
+                if matches!(&request.operation, DeviceOperation::Register { device, .. } if device.thread_badge == expected))
+        };
+        assert!(world.cluster.take_requests().iter().any(is_expected));
+    }
     world.node.stop().await;
 }

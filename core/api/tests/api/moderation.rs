@@ -138,6 +138,7 @@ impl Edge {
             change: change.into(),
             note: Default::default(),
             lock: None,
+            notify: false,
         };
         ShardRequest::Change(change).to(shard)
     }

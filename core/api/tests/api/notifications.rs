@@ -244,12 +244,13 @@ async fn the_badge_counts_the_messages_that_the_level_admits() {
     let unread = async |query: &str| world.get(&format!("/v1/users/bob/unread{query}")).await;
     assert_eq!(
         unread("").await,
-        json!({"unread": 5, "mentions": 4, "badge": 5, "groups": {"town": 5}})
+        json!({"unread": 5, "mentions": 4, "badge": 5, "thread_unread": 0, "thread_mentions": 0, "badge_with_threads": 5, "groups": {"town": 5}})
     );
     for (name, badge) in [("mentions", 4), ("named", 2), ("none", 0)] {
         world.put(IN_HALL, level(name)).await;
         let row = json!({"group": "town", "channel": "hall", "unread": 5, "mentions": 4, "badge": badge, "level": name, "rule": "channel_setting"});
-        let expected = json!({"unread": 5, "mentions": 4, "badge": badge, "groups": {"town": 5}, "channels": [row], "more_channels": 0});
+        let expected = json!({"unread": 5, "mentions": 4, "badge": badge, "thread_unread": 0, "thread_mentions": 0,
+            "badge_with_threads": badge, "groups": {"town": 5}, "channels": [row], "more_channels": 0});
         assert_eq!(unread("?channels=true").await, expected);
     }
     world.delete(IN_HALL).await;

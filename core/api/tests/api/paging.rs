@@ -1,6 +1,7 @@
 //! All lists paginate alike: `next` is the cursor of the following page.
 
 use serde_json::{Value, json};
+use throng_protocol::cluster::{ChannelRequest, Request};
 
 use crate::support::World;
 
@@ -115,5 +116,66 @@ async fn message_extensions_paginate_by_next() {
         page = world.get(&format!("{path}?after={next}")).await;
     }
     assert_eq!(read, 60);
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_are_listed_without_their_changes() {
+    let world = World::with_town().await;
+    let messages = "/v1/groups/town/channels/hall/messages";
+    let list = format!("{messages}?changes=false");
+    let answer = "word ".repeat(1_200);
+    world.send("bob", "question", "1").await;
+    world.send("eve", "…", "2").await;
+    for edit in 1..=150 {
+        let edit = json!({"by": "eve", "text": answer[..edit * 40]});
+        world.put(&format!("{messages}/1-2"), edit).await;
+    }
+    let field = |list: &[Value], name: &str| Value::from_iter(list.iter().map(|one| one[name].clone()));
+    for query in ["", "&after=0"] {
+        let page = world.get(&format!("{list}{query}")).await;
+        let texts = field(page["messages"].as_array().unwrap(), "text");
+        assert_eq!(
+            (texts, &page["next"]),
+            (json!(["question", answer]), &Value::Null)
+        );
+    }
+
+    for key in ["3", "4", "5"] {
+        world.send("bob", "thanks", key).await;
+    }
+    world.delete(&format!("{messages}/1-154")).await;
+    let pages_both_ways = async || {
+        let backwards = all(&world, &list, "messages", "before").await;
+        let mut seqs = Vec::from_iter(backwards.iter().map(|one| one["seq"].as_u64().unwrap()));
+        assert_eq!(seqs[..2], [154, 155]);
+        seqs.sort_unstable();
+        assert_eq!(seqs, [1, 2, 153, 154, 155]);
+        let (mut forwards, mut next) = (Vec::new(), json!("0"));
+        while let Some(after) = next.as_str() {
+            let mut page = world.get(&format!("{list}&limit=2&after={after}")).await;
+            forwards.append(page["messages"].as_array_mut().unwrap());
+            next = page["next"].take();
+        }
+        assert_eq!(field(&forwards, "seq"), json!(seqs));
+    };
+    pages_both_ways().await;
+
+    // Ordinary pages have five of these edits each, so one request does not get through them.
+    *world.cluster.unsupported.lock() = |request| {
+        matches!(
+            request,
+            Request::Channel {
+                request: ChannelRequest::CompactPage { .. },
+                ..
+            }
+        )
+    };
+    let page = world.get(&format!("{list}&after=2")).await;
+    assert!(
+        page["messages"] == json!([]) && page["next"].is_string(),
+        "{page}"
+    );
+    pages_both_ways().await;
     world.node.stop().await;
 }

@@ -139,6 +139,10 @@ async fn at_cluster_version_4_only_the_additions_are_refused() {
     let [ban, role] = ["bans/bob", "roles/fan"].map(|path| format!("{TOWN}/{path}"));
     let [keys, report] = ["expansion", "report"].map(|path| format!("{MESSAGE}/{path}"));
     refuse("PUT", &ban, json!({"locked": true})).await;
+    refuse("PUT", MESSAGE, json!({"text": "final", "notify": true})).await;
+    let thread = "/v1/users/bob/groups/town/channels/hall/threads/1-1";
+    refuse("PUT", thread, Value::Null).await;
+    assert_eq!(world.get("/v1/users/bob/threads").await["threads"], json!([]));
     refuse("PUT", &role, json!({"permissions": ["react"]})).await;
     refuse("POST", &keys, json!({"set": {"a": "b"}, "lock": true})).await;
     refuse("PATCH", "/v1/settings", json!({"report_evidence_seconds": 0})).await;

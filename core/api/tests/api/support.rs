@@ -17,6 +17,7 @@ use throng_files::{Directory, Store};
 use throng_protocol::cluster::{
     self, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, ReplyResult, Request, Rpc, TokenAlgorithm,
 };
+use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::rpc;
@@ -41,6 +42,8 @@ pub struct RecordingCluster {
     pub down: Mutex<Vec<ShardId>>,
     /// Selects the requests that get no response.
     pub hangs: Mutex<fn(&Request) -> bool>,
+    /// Selects the requests that are refused as by a leader of an older release.
+    pub unsupported: Mutex<fn(&Request) -> bool>,
 }
 
 impl RecordingCluster {
@@ -58,6 +61,10 @@ impl Cluster for RecordingCluster {
         }
         if self.hangs.lock()(&request) {
             return std::future::pending().boxed();
+        }
+        if self.unsupported.lock()(&request) {
+            let (code, text) = (Code::NotSupported, String::new());
+            return std::future::ready(Err(Refusal::Code { code, text })).boxed();
         }
         async move { self.back_ends.call(&request).await }.boxed()
     }
@@ -144,6 +151,7 @@ impl World {
             requests: Mutex::default(),
             down: Mutex::default(),
             hangs: Mutex::new(|_| false),
+            unsupported: Mutex::new(|_| false),
             leaderless: Mutex::default(),
         });
         let world = Self {
