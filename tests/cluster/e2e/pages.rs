@@ -177,6 +177,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "`example_relay` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
     ),
     (
+        "docs/backend/server-api.md",
+        "python3 docs/streaming-bot.py",
+        "tests/cluster/e2e/push/streaming_bot.rs, with the example relay",
+    ),
+    (
         "docs/events.md",
         "python3 docs/events-receiver.py",
         "`example_receiver` of tests/cluster/e2e/pages/shell.rs, at a port that is free",

@@ -4,6 +4,7 @@
 
 mod built_in;
 mod faults;
+mod streaming_bot;
 mod up;
 mod vendors;
 

@@ -76,6 +76,7 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
         "tests/events",
         "docs/events-receiver.py",
         "docs/moderation-hook.py",
+        "docs/streaming-bot.py",
     ];
     let events = events.map(|path| format!("{PROJECT}/../../{path}"));
     let sources = [
@@ -87,6 +88,7 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
         &events[0],
         &events[1],
         &events[2],
+        &events[3],
     ];
     stdout_of(tool("ruff").args(["check", "--no-cache"]).args(sources));
     stdout_of(

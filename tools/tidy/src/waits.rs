@@ -257,6 +257,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "yields to the event loop, and blocks it once so that a result arrives while its wait is being cancelled",
     ),
     (
+        "docs/streaming-bot.py",
+        "an example, not a test: it paces its edits and backs off before a retry",
+    ),
+    (
         "tests/python/client.py",
         "waits for `retry_after_ms` before it retries",
     ),
