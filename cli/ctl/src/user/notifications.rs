@@ -154,6 +154,10 @@ struct Unread {
     unread: u64,
     badge: u64,
     #[serde(default)]
+    thread_unread: u64,
+    #[serde(default)]
+    badge_with_threads: u64,
+    #[serde(default)]
     channels: Vec<UnreadChannel>,
     #[serde(default)]
     more_channels: u64,
@@ -171,7 +175,14 @@ struct UnreadChannel {
 
 impl Display for Unread {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "badge count      {} of {} unread", self.badge, self.unread)?;
+        write!(f, "badge count      {}", self.badge)?;
+        if self.thread_unread == 0 {
+            write!(f, " of {} unread", self.unread)?;
+        } else {
+            writeln!(f, "; in apps that show threads {}", self.badge_with_threads)?;
+            write!(f, "unread           {} in threads", self.thread_unread)?;
+            write!(f, ", {} in channels", self.unread)?;
+        }
         for row in &self.channels {
             write!(f, "\n  {:?}/{:?}: ", row.group, row.channel)?;
             write!(f, "{} of {} unread, level {}", row.badge, row.unread, row.level)?;
