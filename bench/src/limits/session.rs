@@ -318,6 +318,7 @@ impl Place {
             skip_publications: false,
             skip_replies: false,
             skip_removed: false,
+            skip_superseded: false,
         })
     }
 }

@@ -206,6 +206,7 @@ impl Generator {
             change: change.into(),
             note: None,
             lock: None,
+            notify: false,
         })))
     }
 

@@ -125,6 +125,9 @@ impl QueryStats {
             all: 0,
             known: 0,
             last: false,
+            threads: false,
+            threads_all: 0,
+            head_when_read: Seq(0),
         };
         let now_ms = of.recount.sent_ms(head);
         let began = Instant::now();

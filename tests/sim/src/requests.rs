@@ -190,6 +190,7 @@ impl AppendKey {
             change,
             note: Note::default(),
             lock: None,
+            notify: false,
         };
         ShardRequest::Change(append).to(channel.shard)
     }

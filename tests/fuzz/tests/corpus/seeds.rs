@@ -238,6 +238,7 @@ fn change(id: u64, target: u64, change: Change) -> MessageCommand {
         change: change.into(),
         note: None,
         lock: None,
+        notify: false,
     })
 }
 

@@ -109,7 +109,7 @@ impl Loaded {
             subjects.iter().any(|subject| match subject {
                 Subject::Ordinary => is_default_all || follows(**user),
                 Subject::Mention(Audience::Everybody) => true,
-                Subject::Mention(Audience::User(id)) => *id == world.users[**user].id,
+                Subject::Mention(Audience::User(id)) | Subject::Follower(id) => *id == world.users[**user].id,
                 Subject::Mention(held) => member.held.contains_key(held),
                 Subject::Target(number) => *number == user_number(**user),
             })

@@ -70,6 +70,8 @@ impl Script {
             excluded: self.one_in(50).then_some(exclusion),
             named_only: false,
             attachment: None,
+            thread: None,
+            announced: None,
         };
         world.channels[channel].messages.insert(seq, message);
         if self.one_in(2) {

@@ -125,6 +125,7 @@ impl World {
             read: ReadUpTo::in_current_generation(position),
             back: false,
             name: None,
+            head: position.seq,
         }];
         let request = ShardRequest::Read { reads }.to(self.session_shard(user)?);
         self.back_end.insist(&request).await;
