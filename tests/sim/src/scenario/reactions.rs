@@ -2,8 +2,8 @@
 //! erases a user. A round ends with a leader kill between an ack and its publication.
 //!
 //! Acks carry the message's revision, which orders them. The reactors must be those of the last acked calls, and the counts in every
-//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits. Other messages have [`files`],
-//! or are notes for [`search`].
+//! view and page must equal the reactors. The same messages get replies, followers and pins, which [`threads`] audits. Other messages
+//! have [`files`], or are notes for [`search`].
 
 mod files;
 mod search;
@@ -28,7 +28,7 @@ use throng_protocol::model::ReactionAction::{self, Add, Clear, Remove};
 use throng_protocol::placement::PlacementKey;
 
 use self::files::Store;
-use self::threads::Reply;
+use self::threads::{LiveThreads, Reply, ThreadCall};
 use super::kit::{ANY_EDGE, Env, MS, Operations, SDK_DEADLINE, SECOND, Stage, Traffic, extend, wait};
 use super::{Findings, Options, Scenario};
 use crate::history::User;
@@ -81,6 +81,7 @@ struct World {
     messages: Vec<Position>,
     calls: Mutex<Vec<Call>>,
     replies: Mutex<Vec<Reply>>,
+    thread_calls: Mutex<Vec<ThreadCall>>,
     store: Store,
     /// The acked messages with a file, until their recall begins.
     attached: Mutex<Vec<(Position, FileId)>>,
@@ -93,6 +94,7 @@ enum Operation {
     React(ReactionAction),
     Reply,
     ChangeReply,
+    UpdateThread,
     Attach,
     Detach,
     Note,
@@ -106,6 +108,7 @@ struct Device {
     user: User,
     sdk: Sdk,
     chat: Chat,
+    threads: LiveThreads,
 }
 
 /// A call that has or may have taken effect. `None` in its first three fields stands for all.
@@ -174,6 +177,7 @@ impl Operations for World {
             Operation::React(action) => action,
             Operation::Reply => return self.reply(message, random).await,
             Operation::ChangeReply => return self.change_reply(random).await,
+            Operation::UpdateThread => return self.update_thread(message, random).await,
             Operation::Attach => return self.attach(random).await,
             Operation::Detach => return self.detach(random).await,
             Operation::Note => return self.note(random).await,
@@ -204,7 +208,13 @@ impl World {
                 sdk.join(&group).await?;
                 // Without skipping, a view holds every message.
                 let chat = sdk.chat_with(&group, &channel, SubscribeOptions::default())?;
-                devices.push(Arc::new(Device { user, sdk, chat }));
+                let threads = LiveThreads::start(&sdk);
+                devices.push(Arc::new(Device {
+                    user,
+                    sdk,
+                    chat,
+                    threads,
+                }));
             }
         }
         let mut messages = Vec::new();
@@ -224,6 +234,7 @@ impl World {
             messages,
             calls: Mutex::default(),
             replies: Mutex::default(),
+            thread_calls: Mutex::default(),
             store,
             attached: Mutex::default(),
             notes: Mutex::default(),
@@ -237,6 +248,7 @@ impl World {
         let mut kinds: Vec<_> = reactions.into_iter().map(Operation::React).collect();
         kinds.extend([Operation::Reply; 3]);
         kinds.extend([Operation::ChangeReply; 2]);
+        kinds.extend([Operation::UpdateThread; 3]);
         kinds.extend([Operation::Attach, Operation::Attach, Operation::Detach]);
         kinds.extend([Operation::Note, Operation::Note, Operation::WithdrawNote]);
         let traffic = Traffic::<Self> {
@@ -341,7 +353,7 @@ impl World {
         }
         let devices = self.devices.lock().clone();
         for device in devices {
-            let Device { user, sdk, chat } = &*device;
+            let Device { user, sdk, chat, .. } = &*device;
             let page = sdk.history_annotated(group, channel, Seq(0), Direction::After, PAGE_ENTRIES_MAX);
             let page = page.await?;
             for (seq, due) in &due {
