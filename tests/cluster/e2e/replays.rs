@@ -198,10 +198,16 @@ fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
 #[test]
 fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
     let flags = "--core-nodes=4 --replicas=3 --observers=3 --chaos=shard-move=1 --chaos=shard-add=1";
-    let (code, report) = embedded(800, 4, &format!("{flags} --threads"));
+    let flags = format!("--embedded --limit=800 --threads --changes=0.5 {flags}");
+    let trace = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/sample-trace.jsonl");
+    let (code, report) = replay(&Vec::from_iter([trace].into_iter().chain(flags.split(' '))));
+    holds(&report, 800);
     assert_eq!(code, Some(0), "{report}");
-    // Each channel has one topic: its list, its replies, and the summary at each observer.
-    assert_eq!(report["threads_checked"], 6 * (2 + 3), "{report}");
+    for count in ["user_threads_checked", "live_threads_checked", "removed_roots"] {
+        assert!(report[count].as_u64() > Some(0), "{count}: {report}");
+    }
+    // Three observers and two senders are compared three times.
+    assert_eq!(report["thread_totals_checked"], (3 + 2) * 3, "{report}");
     assert_eq!(report["threads_wrong"], 0, "{report}");
     let copies = report["placement"]["copies"].as_object().expect("a placement");
     assert!(
@@ -273,7 +279,7 @@ fn conflicting_flags_are_usage_errors() {
         "--events --cluster data",
         "--moderation --cluster data",
         "--moderation --embedded --record data",
-        "--threads --embedded --changes=0.2",
+        "--threads --embedded --unread-cases",
         "--embedded --group-kind=capped --threads",
         "--embedded --group-kind=capped --unread-cases",
         "--embedded --group-kind=capped --skipping=0.5",

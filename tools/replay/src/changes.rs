@@ -26,8 +26,8 @@ use super::context::Context;
 use super::observers::Observations;
 use super::readers;
 use super::readers::recount::{Audience, LogEntry, MentionTarget};
-use crate::Error;
 use crate::collect::CollectTree as _;
+use crate::{Error, threads};
 
 /// The first idempotency key of changes and added quotes. It is above the keys of the trace's messages, which are line numbers.
 const FIRST_ID: u64 = 1 << 40;
@@ -230,6 +230,25 @@ impl Changes {
         acked.map(|acked| (acked.seq, acked.id)).chain(quoting).collect()
     }
 
+    /// The `seq` of each added quote in a channel.
+    pub fn quotes(&self, channel: &ChannelId) -> Vec<u64> {
+        let quoting = self.quoting.lock();
+        let quotes = quoting.get(channel).into_iter().flatten();
+        quotes.map(|quoting| quoting.seq).collect()
+    }
+
+    /// The `seq` of the first recall or deletion of each removed message in a channel, by the message's `seq`.
+    pub fn removals(&self, channel: &ChannelId) -> BTreeMap<u64, u64> {
+        let mut removals = BTreeMap::new();
+        for acked in self.acked.lock().get(channel).into_iter().flatten() {
+            if matches!(acked.mutation, Mutation::Recall | Mutation::Delete) {
+                let first = removals.entry(acked.target).or_insert(acked.seq);
+                *first = acked.seq.min(*first);
+            }
+        }
+        removals
+    }
+
     /// The draft of the message at a trace index. With `--changes` it has its quote, and sometimes mentions everybody or a role. Without
     /// `--changes` it has no quote, and sometimes mentions a reader, except in capped groups.
     pub fn draft(&self, context: &Context, index: usize) -> Draft {
@@ -273,6 +292,12 @@ impl Changes {
         }
     }
 
+    /// Whether the [draft](Self::draft) at a trace index mentions anybody.
+    pub fn has_mention(&self, index: usize) -> bool {
+        self.mentioned(index) != MentionTarget::None
+            || (self.is_enabled() && self.mention(index) == Mention::Role)
+    }
+
     /// The mention that `--changes` adds to the message at a trace index.
     fn mention(&self, index: usize) -> Mention {
         match rng_at(self.seed ^ 0x3e47, index).random_range(0..MENTIONS_ONE_IN) {
@@ -307,6 +332,14 @@ impl Changes {
             return self.quote(context, owner, index, target, ack).await;
         }
         let (mutation, by_sender) = mutation(&mut random, index);
+        // A removed root would refuse the rest of its replies.
+        if matches!(mutation, Mutation::Recall | Mutation::Delete) {
+            let replies = context.trace.replies(target);
+            if replies.last() > Some(&index) {
+                return Ok(());
+            }
+            context.all_acked(replies).await;
+        }
         let client = match context.senders.get(&context.trace.lines[target].u) {
             Some(sender) if by_sender => sender,
             _ => owner,
@@ -517,13 +550,17 @@ impl Changes {
     /// The messages of a channel as they were sent: those of the trace, and the added quotes.
     fn sent(&self, context: &Context, channel: &ChannelId) -> Vec<SentMessage> {
         let traced = context.trace.in_channel(channel).filter_map(|(index, line)| {
+            let root = context.trace.root(index);
             let quote = quoted(context, index)
+                .or_else(|| Some((root?, context.ack(root?)?)))
                 .map(|(original, ack)| (context.trace.lines[original].ch.to_string(), ack.seq));
             Some(SentMessage {
                 seq: context.ack(index)?.seq,
                 body: line.body(),
                 quote,
                 mention: self.mention(index),
+                may_name_users: root.is_some() || threads::named(context, index).is_some(),
+                has_replies: !context.trace.replies(index).is_empty(),
             })
         });
         let quoting = self.quoting.lock();
@@ -535,7 +572,7 @@ impl Changes {
                 seq: quoting.seq,
                 body: quoting_body(quoting.id).into(),
                 quote: Some((quoting.original.0.to_string(), quoting.original.1)),
-                mention: Mention::None,
+                ..SentMessage::default()
             });
         traced.chain(quoting).collect()
     }
@@ -602,7 +639,7 @@ pub fn is_quoting(id: u64) -> bool {
 }
 
 /// A generator that depends only on the seed and the trace index, not on task scheduling.
-fn rng_at(seed: u64, index: usize) -> StdRng {
+pub fn rng_at(seed: u64, index: usize) -> StdRng {
     StdRng::seed_from_u64(seed ^ (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
@@ -710,15 +747,16 @@ fn state(channel: &ChannelId, entry: &Entry) -> State {
             (source.to_string(), quote.position.seq.0)
         }),
         mention: mention(&qualities.mentions),
+        names_users: !qualities.mentions.users.is_empty(),
     }
 }
 
 fn mention(mentions: &Mentions) -> Mention {
     let roles: Vec<&str> = mentions.roles.iter().map(RoleId::as_str).collect();
-    match (mentions.all, &roles[..], &mentions.users[..]) {
-        (false, [], []) => Mention::None,
-        (true, [], []) => Mention::All,
-        (false, [ROLE], []) => Mention::Role,
+    match (mentions.all, &roles[..]) {
+        (false, []) => Mention::None,
+        (true, []) => Mention::All,
+        (false, [ROLE]) => Mention::Role,
         _ => Mention::Other,
     }
 }

@@ -26,6 +26,7 @@ use super::readers::notify::History;
 use super::readers::recount::Span;
 use super::readers::scenario::Scenario;
 use super::rotation::RotationReport;
+use super::threads;
 use super::topics::Topics;
 use super::topics::kicks::TopicKicks;
 use super::trace::Trace;
@@ -49,6 +50,7 @@ pub struct Setup {
     pub push: Option<Workload>,
     pub has_webhook: bool,
     pub moderation: Option<Moderation>,
+    pub threads: threads::Workload,
 }
 
 /// The shared state of one replay.
@@ -90,6 +92,8 @@ pub struct Context {
     pub has_webhook: bool,
     /// The workload of `--moderation`.
     pub moderation: Option<Moderation>,
+    /// The workload of `--threads`.
+    pub threads: threads::Workload,
     /// The group and the user of each kick that has ended with a rejoin.
     pub rejoins: Mutex<Vec<(GroupId, String)>>,
     /// All writes of notification settings.
@@ -134,6 +138,7 @@ impl Context {
             push,
             has_webhook,
             moderation,
+            threads,
         } = setup;
         let count = trace.lines.len();
         Self {
@@ -155,6 +160,7 @@ impl Context {
             push,
             has_webhook,
             moderation,
+            threads,
             rejoins: Mutex::default(),
             settings: Mutex::default(),
             ledger: Ledger::default(),

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use serde::Deserialize;
 use serde_json::Value;
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
@@ -79,8 +80,8 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Sets or removes the app's default notification level.
     async fn set_app_default(&self, level: Option<NotifyLevel>) -> Result<(), Error>;
 
-    /// A user's badge count according to the Server API.
-    async fn badge(&self, user: &str) -> Result<u64, Error>;
+    /// A user's unread totals and badge counts according to the Server API.
+    async fn unread_totals(&self, user: &str) -> Result<UnreadTotals, Error>;
 
     /// The management shard of a group.
     async fn management_shard(&self, group: &GroupId) -> Result<ShardId, Error>;
@@ -184,6 +185,31 @@ impl fmt::Debug for Login {
         out.debug_struct("Login")
             .field("edges", &self.edges)
             .finish_non_exhaustive()
+    }
+}
+
+/// The response of `GET /v1/users/USER/unread`. Older nodes omit the fields for threads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub struct UnreadTotals {
+    pub(crate) unread: u64,
+    pub(crate) mentions: u64,
+    pub(crate) badge: u64,
+    #[serde(default)]
+    pub(crate) thread_unread: u64,
+    #[serde(default)]
+    pub(crate) thread_mentions: u64,
+    #[serde(default)]
+    pub(crate) badge_with_threads: u64,
+}
+
+impl std::ops::AddAssign for UnreadTotals {
+    fn add_assign(&mut self, other: Self) {
+        self.unread += other.unread;
+        self.mentions += other.mentions;
+        self.badge += other.badge;
+        self.thread_unread += other.thread_unread;
+        self.thread_mentions += other.thread_mentions;
+        self.badge_with_threads += other.badge_with_threads;
     }
 }
 

@@ -24,7 +24,7 @@
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
 //! | capped groups (`--group-kind capped`) | `topics` | `audit`, `fences`, `readers::recount` |
-//! | threads (`--threads`) | `threads` | `threads` |
+//! | threads (`--threads`) | `threads` | `threads::model` |
 //! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
@@ -85,7 +85,7 @@ use self::context::{Context, Setup};
 pub use self::error::Error;
 use self::events::Consumers;
 use self::external::{ExternalObserver, ExternalSpec};
-pub use self::host::{FenceResult, Host, Login, Node};
+pub use self::host::{FenceResult, Host, Login, Node, UnreadTotals};
 use self::members::{DeviceLog, Member};
 use self::observers::Observations;
 use self::offline::OfflineUsers;
@@ -170,8 +170,8 @@ pub struct Options {
     /// Let a pre-send hook on loopback reject a tenth of the messages and rewrite a tenth, and audit the result; needs --embedded
     #[arg(long, conflicts_with = "record")]
     moderation: bool,
-    /// Play each topic as a thread, and audit the summaries, the pages of replies and the lists of threads
-    #[arg(long, conflicts_with_all = ["programs", "record", "changes", "skipping", "unread_cases", "notify_cases"])]
+    /// Play each topic as a thread, and audit the summaries, the pages of replies, and users' followed threads, counts and badges
+    #[arg(long, conflicts_with_all = ["programs", "record", "skipping", "unread_cases", "notify_cases"])]
     #[arg(conflicts_with_all = ["push", "events", "moderation"])]
     threads: bool,
 }
@@ -279,7 +279,6 @@ impl Replay {
             relay,
         } = self;
         let record = options.record.as_deref().map(Record::create).transpose()?;
-        let record = record.map(Arc::new);
         let watchers = watcher_names(&options);
         let is_capped = options.group_kind == GroupKind::Capped;
         let topics = is_capped.then(|| Topics::new(&group, &trace)).transpose()?;
@@ -307,6 +306,7 @@ impl Replay {
         let kick_gate = gate::Gate::new(kick_indices.first().copied(), trace.lines.len());
         let setup = Setup {
             moderation: moderation::start(&*host, &trace, &options).await?,
+            threads: threads::Workload::new(&options, &trace),
             host,
             trace,
             group,
@@ -357,8 +357,9 @@ async fn play(
     context: Arc<Context>,
     plan: chaos::Plan,
     kick_indices: Vec<usize>,
-    record: Option<Arc<Record>>,
+    record: Option<Record>,
 ) -> Result<Report, Error> {
+    let record = record.map(Arc::new);
     let behaviors = observers::behaviors(args.observers, context.trace.lines.len(), args.seed);
     let names = observer_names(args);
     let programs = external::all(&args.programs);
@@ -587,7 +588,6 @@ async fn enroll(
 /// Starts the observers, and waits until all but the late ones have subscribed.
 async fn watch(
     context: &Arc<Context>,
-
     names: &[String],
     behaviors: &[observers::Behavior],
     record: Option<&Arc<Record>>,

@@ -165,9 +165,8 @@ async fn send_as(
     member: Option<&Arc<Member>>,
     index: usize,
 ) -> Result<Ack, SendError> {
-    let line = &context.trace.lines[index];
+    let id = ClientMessageId(context.trace.lines[index].n);
     loop {
-        let id = ClientMessageId(line.n);
         let mut draft = context.changes.draft(context, index);
         if context.scenario.is_uncounted(index) {
             draft = draft.uncounted();
@@ -179,14 +178,11 @@ async fn send_as(
             Some(moderation) => moderation.message(index, draft),
             None => OutgoingMessage::from(draft),
         };
-        let message = threads::as_reply(context, index, message);
         let attempt = match member {
             Some(member) => Some(member.try_send().await),
             None => None,
         };
-        let sent = client
-            .send_message(context.group_of(&line.ch), &line.ch, message.id(id))
-            .await;
+        let sent = threads::send(context, client, index, message.id(id)).await;
         drop(attempt);
         match (sent, member) {
             (Err(error), Some(member)) if error.code == Some(Code::NotMember) => {

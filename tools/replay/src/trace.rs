@@ -43,6 +43,8 @@ pub struct Trace {
     by_channel: BTreeMap<ChannelId, Vec<usize>>,
     /// With `--threads`: the index of each reply's root, by the index of the reply.
     roots: BTreeMap<usize, usize>,
+    /// The inverse of `roots`.
+    replies: BTreeMap<usize, Vec<usize>>,
 }
 
 impl Trace {
@@ -65,6 +67,7 @@ impl Trace {
             quoted,
             by_channel,
             roots: BTreeMap::new(),
+            replies: BTreeMap::new(),
         }
     }
 
@@ -73,7 +76,10 @@ impl Trace {
         let mut first = BTreeMap::new();
         for (index, line) in self.lines.iter().enumerate() {
             let root = *first.entry((&line.ch, line.topic.to_string())).or_insert(index);
-            self.roots.extend((root != index).then_some((index, root)));
+            if root != index {
+                self.roots.insert(index, root);
+                self.replies.entry(root).or_default().push(index);
+            }
         }
         self
     }
@@ -81,6 +87,11 @@ impl Trace {
     /// For a reply: the index of its root.
     pub(crate) fn root(&self, index: usize) -> Option<usize> {
         self.roots.get(&index).copied()
+    }
+
+    /// For a root: the indices of its replies, ascending.
+    pub(crate) fn replies(&self, index: usize) -> &[usize] {
+        self.replies.get(&index).map_or(&[], Vec::as_slice)
     }
 
     /// Whether a message is a reply that is not also sent to the channel.

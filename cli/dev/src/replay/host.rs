@@ -24,7 +24,7 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::{AppId, NodeId, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::push::PushPolicy;
-use throng_replay::{Error, FenceResult, Host, Login, Node};
+use throng_replay::{Error, FenceResult, Host, Login, Node, UnreadTotals};
 use tokio::sync::Mutex;
 
 use crate::sdk::{self, Sdk};
@@ -238,16 +238,16 @@ impl Host for ClusterHost {
             .map_err(host_error)
     }
 
-    async fn badge(&self, user: &str) -> Result<u64, Error> {
+    async fn unread_totals(&self, user: &str) -> Result<UnreadTotals, Error> {
         let file = ClusterFile::read(&self.dir).map_err(host_error)?;
         let path = format!("/v1/users/{}/unread", utf8_percent_encode(user, NON_ALPHANUMERIC));
         let (status, body) = api_client::call(&file, Method::GET, &path, String::new())
             .await
             .map_err(host_error)?;
-        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
-        match json["badge"].as_u64() {
-            Some(badge) if status == StatusCode::OK => Ok(badge),
+        match serde_json::from_slice(&body) {
+            Ok(totals) if status == StatusCode::OK => Ok(totals),
             _ => {
+                let json = String::from_utf8_lossy(&body);
                 let message = format!("the Server API returned no badge count ({status}): {json}");
                 Err(host_error(Failure::new(
                     message,

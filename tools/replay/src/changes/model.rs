@@ -2,7 +2,7 @@
 //!
 //! Pure, and independent of gateway, core and the SDK's timeline. Its inputs are the messages as sent and the acked changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::collect::CollectTree as _;
 
@@ -43,7 +43,7 @@ pub enum Liveness {
     Deleted,
 }
 
-/// The mentions of a message.
+/// The mentions of a message, apart from those by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Mention {
     #[default]
@@ -63,6 +63,10 @@ pub struct SentMessage {
     /// The channel and `seq` of the quoted message.
     pub quote: Option<(String, u64)>,
     pub mention: Mention,
+    /// Whether `--threads` or, for a reply, the server may add mentions by name.
+    pub may_name_users: bool,
+    /// Whether it is a root, whose version the publications of its summary advance too.
+    pub has_replies: bool,
 }
 
 /// The state of a message, in the model or at a client.
@@ -78,6 +82,8 @@ pub struct State {
     /// The channel and `seq` of the quoted message.
     pub quote: Option<(String, u64)>,
     pub mention: Mention,
+    /// Whether it mentions users by name; in the model, whether it may.
+    pub names_users: bool,
 }
 
 /// The differences from the model, counted by field.
@@ -108,18 +114,26 @@ impl std::ops::AddAssign for Mismatches {
     }
 }
 
-/// The expected state of one channel's messages, by `seq`.
+/// The expected state of one channel's messages.
 #[derive(Debug, Default)]
-pub struct Model(BTreeMap<u64, State>);
+pub struct Model {
+    /// By `seq`.
+    messages: BTreeMap<u64, State>,
+    /// The messages that have replies.
+    roots: BTreeSet<u64>,
+}
 
 impl Model {
     /// Applies the changes in log order to the messages as they were sent.
     pub fn new(sent: impl IntoIterator<Item = SentMessage>, mut acked: Vec<AckedChange>) -> Self {
+        let mut roots = BTreeSet::new();
         let message = |sent: SentMessage| {
+            roots.extend(sent.has_replies.then_some(sent.seq));
             let state = State {
                 body: sent.body,
                 quote: sent.quote,
                 mention: sent.mention,
+                names_users: sent.may_name_users,
                 ..State::default()
             };
             (sent.seq, state)
@@ -131,19 +145,19 @@ impl Model {
                 state.apply(acked.seq, acked.mutation);
             }
         }
-        Self(messages)
+        Self { messages, roots }
     }
 
     /// Checks that a client holds every message after `from` in its expected state. Also returns the number of comparisons.
     pub fn compare(&self, from: u64, actual: &BTreeMap<u64, State>) -> (u64, Mismatches) {
         let mut mismatches = Mismatches::default();
-        let in_range = self.0.range(from.saturating_add(1)..);
+        let in_range = self.messages.range(from.saturating_add(1)..);
         let mut compared = 0;
         for (seq, expected) in in_range {
             compared += 1;
             match actual.get(seq) {
                 None => mismatches.missing += 1,
-                Some(found) => mismatches += expected.differences(found),
+                Some(found) => mismatches += expected.differences(found, self.roots.contains(seq)),
             }
         }
         (compared, mismatches)
@@ -151,7 +165,10 @@ impl Model {
 
     /// Whether `actual` is the expected state of the message at `seq`.
     pub fn matches(&self, seq: u64, actual: Option<&State>) -> bool {
-        self.0.get(&seq).is_some_and(|expected| Some(expected) == actual)
+        let both = self.messages.get(&seq).zip(actual);
+        both.is_some_and(|(expected, found)| {
+            expected.differences(found, self.roots.contains(&seq)) == Mismatches::default()
+        })
     }
 
     /// Like [`Self::compare`], but only for the messages that the client holds.
@@ -159,9 +176,9 @@ impl Model {
         let mut mismatches = Mismatches::default();
         let mut compared = 0;
         for (seq, found) in actual {
-            if let Some(expected) = self.0.get(seq) {
+            if let Some(expected) = self.messages.get(seq) {
                 compared += 1;
-                mismatches += expected.differences(found);
+                mismatches += expected.differences(found, self.roots.contains(seq));
             }
         }
         (compared, mismatches)
@@ -190,9 +207,10 @@ impl State {
         self.keys.clear();
         self.quote = None;
         self.mention = Mention::None;
+        self.names_users = false;
     }
 
-    fn differences(&self, found: &Self) -> Mismatches {
+    fn differences(&self, found: &Self, is_root: bool) -> Mismatches {
         let count = |wrong: bool| u64::from(wrong);
         let differs = |liveness| (self.liveness == liveness) != (found.liveness == liveness);
         Mismatches {
@@ -200,8 +218,11 @@ impl State {
             recalls: count(differs(Liveness::Recalled)),
             deletions: count(differs(Liveness::Deleted)),
             expansions: count(self.keys != found.keys),
-            versions: count(self.version != found.version),
-            options: count((&self.quote, self.mention) != (&found.quote, found.mention)),
+            versions: count(found.version < self.version || (found.version > self.version && !is_root)),
+            options: count(
+                (&self.quote, self.mention) != (&found.quote, found.mention)
+                    || (found.names_users && !self.names_users),
+            ),
             missing: 0,
         }
     }
@@ -233,6 +254,7 @@ mod tests {
             body: body.into(),
             quote: (seq == 2).then(|| ("c".to_owned(), 1)),
             mention: if seq == 3 { Mention::All } else { Mention::None },
+            ..SentMessage::default()
         });
         let changes = vec![
             acked_change(9, 1, Mutation::Modify("last".to_owned())),
@@ -261,6 +283,7 @@ mod tests {
             } else {
                 Mention::None
             },
+            names_users: false,
         };
         BTreeMap::from([
             (1, state("last", Liveness::Live, 9, &[])),

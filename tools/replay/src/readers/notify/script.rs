@@ -65,7 +65,7 @@ impl Moderator {
     pub async fn finish(self, readers: &mut [Reader]) -> Result<BadgeReport, Error> {
         let (context, host) = (&self.context, &self.context.host);
         let has_api = host.is_embedded() || {
-            let probe = host.badge(&name(0)).await;
+            let probe = host.unread_totals(&name(0)).await;
             let note = |error: &Error| host.note(&format!("the Server API's badge is not checked: {error}"));
             probe.inspect_err(note).is_ok()
         };
@@ -298,7 +298,7 @@ impl Convergence<'_> {
         let loaded = reader.client()?.refresh_list(&mut list).await;
         loaded.map_err(|error| reader.refused("load the channel list", &error))?;
         let badge = if has_api {
-            Some(context.host.badge(&reader.name).await?)
+            Some(context.host.unread_totals(&reader.name).await?.badge)
         } else {
             None
         };
