@@ -70,6 +70,11 @@ impl<'a> FoldedText<'a> {
         once(first).chain(others.map(read))
     }
 
+    /// Whether this reading takes blanks for spaces.
+    pub fn is_spaced(&self) -> bool {
+        self.reading.is_spaced
+    }
+
     /// Translates non-empty ranges of the normalized text to the source, widened to whole clusters. It normalizes the source again.
     pub fn in_source(&self, ranges: &[Range<usize>]) -> Vec<Range<usize>> {
         let clusters = Self::build(self.source, self.reading, Some(Vec::new()))

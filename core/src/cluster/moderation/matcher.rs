@@ -88,14 +88,15 @@ impl Matcher {
             return FilterResult::Clean;
         }
         let source = Source::detect(text);
-        let allowed = LazyCell::new(|| self.find_exceptions(selected, source));
+        let allowed = [false, true]
+            .map(|is_spaced| LazyCell::new(move || self.find_exceptions(selected, source, is_spaced)));
         // Whether each byte is in a match; empty until there is one.
         let mut is_matched = Vec::new();
         for folded in FoldedText::readings(source, self.capital_i) {
             let offsets = LazyCell::new(|| SourceMap::new(&folded));
             let mut masks = Vec::new();
             for mut found in self.words.find(selected, &folded.text) {
-                if let Some(allowed) = &*allowed {
+                if let Some(allowed) = &*allowed[usize::from(folded.is_spaced())] {
                     found.lists &= !allowed.lists_covering(offsets.translate(&found.range));
                 }
                 if found.lists & self.rejecting.0 != 0 {
@@ -126,13 +127,16 @@ impl Matcher {
         FilterResult::Masked(masked)
     }
 
-    /// The parts of a text that exceptions cover in any of its readings: `sıkıntı` also allows `SIKINTI` when that is read with `i`.
-    fn find_exceptions(&self, selected: ListSet, source: Source<'_>) -> Option<Coverage> {
+    /// The parts of a text that exceptions cover in any of its readings: `sıkıntı` also allows `SIKINTI` when that is read with `i`. Only
+    /// readings with the same spaces count, or a blank could join a word to letters that make it an exception.
+    fn find_exceptions(&self, selected: ListSet, source: Source<'_>, is_spaced: bool) -> Option<Coverage> {
         if self.exceptions.lists.0 & selected.0 == 0 {
             return None;
         }
         let mut coverage = None;
-        for folded in FoldedText::readings(source, self.capital_i) {
+        for folded in
+            FoldedText::readings(source, self.capital_i).filter(|folded| folded.is_spaced() == is_spaced)
+        {
             let offsets = LazyCell::new(|| SourceMap::new(&folded));
             for found in self.exceptions.find(selected, &folded.text) {
                 coverage

@@ -166,6 +166,7 @@ fn an_exception_allows_only_the_occurrence_that_it_contains() {
             (r#"["d\u0061rning", "darn"]"#, r#"["d\u0061rning", "****"]"#),
             ("SIKINTI sikinti", "SIKINTI *******"),
             ("next box", "next ***"),
+            ("ne\u{2800}xt", "ne\u{2800}**"),
         ],
     );
 }
