@@ -217,6 +217,7 @@ async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardReq
             list_updates::group_updates(ctx, shard, since, until, groups).await
         }
         ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
+        ShardRequest::RowChanged(change) => list_updates::notify_row(ctx, shard, change).await,
         ShardRequest::Reacted { notices } => list_notifier::forward_reactions(ctx, shard, &notices).await,
         ShardRequest::Pages { questions: queries } => history_cache::revalidate(ctx, shard, queries).await,
         ShardRequest::Inbox(request) => inbox::execute(ctx, shard, *request).await,

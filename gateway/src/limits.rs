@@ -660,3 +660,7 @@ pub(crate) const FILE_URLS_CACHED_MAX: usize = 4_096;
 
 /// Download URLs are shared for their lifetime divided by this, so every reader has at least the rest to use them.
 pub(crate) const FILE_URLS_SHARED_DIVISOR: u32 = 5;
+
+/// The bodies of edits up to which a page with `skip_superseded` is served from the history cache. Beyond that, the saved download
+/// outweighs a read at the shard.
+pub(crate) const CACHED_EDIT_BYTES_MAX: usize = 4 * 1024;

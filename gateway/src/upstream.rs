@@ -511,6 +511,7 @@ mod tests {
             change: Change::Recall.into(),
             lock: None,
             note: Default::default(),
+            notify: false,
         })
         .to(ShardId(101));
         assert!(!request.spec().is_harmless && Request::Node(NodeRequest::Clock).spec().is_harmless);

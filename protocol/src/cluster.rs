@@ -167,7 +167,7 @@ pub use request::{
 };
 pub use shards::{ShardsChange, ShardsReport};
 pub use signal::{FeedSignal, Signal, SignalContent};
-pub use tally::UnreadTally;
+pub use tally::{ThreadTotals, UnreadTally};
 #[doc(hidden)]
 pub use typed::{ResponseDecoder, Rpc, Signatures, UnexpectedReply, response};
 pub use unread::{
@@ -376,6 +376,9 @@ pub struct AppendChange {
     /// Locks or unlocks the extension keys that the app sets; `None` keeps their locks.
     #[serde(with = "encoding::Since::<5>")]
     pub lock: Option<bool>,
+    /// Whether an edit makes a message that was sent as silent notify.
+    #[serde(with = "encoding::Since::<5>")]
+    pub notify: bool,
 }
 
 /// The maximum number of groups in one page; the same as for members.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use throng_protocol::cluster::LEADER_SKEW_MS;
 use throng_protocol::cluster::blocks::BlockPair;
 use throng_protocol::cluster::push::{Audience, AudienceMember, Candidate, ReadState, Recipient, Skip};
-use throng_protocol::ids::{ChannelNumber, GroupId, Seq, Ts, UserNumber};
+use throng_protocol::ids::{ChannelNumber, GroupId, Seq, Ts, UserId, UserNumber};
 use throng_protocol::notify::{EffectiveLevel, GroupDefaults, NotifyLevel, Relevance};
 use throng_protocol::push::{Grouping, PushPolicy, RoundKind, Span};
 
@@ -42,7 +42,7 @@ pub struct Notice {
     pub more_capped: bool,
     /// The number of their channels.
     pub more_channels: u32,
-    /// Whether they all precede the shown message in its channel.
+    /// Whether they all precede the shown message in its channel, or in its thread.
     pub covers_more: bool,
 }
 
@@ -63,7 +63,7 @@ impl Rules<'_> {
     pub(crate) fn view<'a>(
         &self,
         (index, channel): (usize, ChannelNumber),
-        member: &AudienceMember,
+        member: &'a AudienceMember,
         recipient: &'a Recipient,
     ) -> Option<ChannelView<'a>> {
         let access_ms = (*member.access_ms.get(index)?)?;
@@ -73,6 +73,7 @@ impl Rules<'_> {
         let preferences = settings.preferences(self.app_default, (self.group, self.defaults), Some(channel));
         Some(ChannelView {
             user: member.number,
+            name: &member.user,
             joined_at: is_known.then(|| Ts::end_of_millis(access_ms)),
             level: preferences.level(self.now_ms, recipient.local),
             read_state: recipient.channels.get(index)?,
@@ -84,6 +85,7 @@ impl Rules<'_> {
 #[derive(Debug)]
 pub(crate) struct ChannelView<'a> {
     user: UserNumber,
+    name: &'a UserId,
     /// Messages up to this timestamp precede the member's access.
     joined_at: Option<Ts>,
     pub level: EffectiveLevel,
@@ -92,9 +94,18 @@ pub(crate) struct ChannelView<'a> {
 
 impl ChannelView<'_> {
     /// The first reason against a message that depends on the member.
-    pub fn skip(&self, message: &Candidate, relevance: Relevance) -> Option<Skip> {
+    pub fn skip(&self, message: &Candidate, concern: &MessageRelevance) -> Option<Skip> {
         let read_state = self.read_state;
-        Some(if message.named_only && !matches!(relevance, Relevance::Named) {
+        let relevance = match concern.relevance {
+            Relevance::Ordinary if concern.is_follower => Relevance::Mention,
+            relevance => relevance,
+        };
+        let is_counted = match relevance {
+            Relevance::Named => true,
+            Relevance::Mention if message.thread.is_some() => true,
+            _ => !message.named_only,
+        };
+        Some(if !is_counted {
             Skip::Uncounted
         } else if !message.targets.is_empty() && !message.targets.contains(&self.user) {
             Skip::NotTarget
@@ -104,11 +115,9 @@ impl ChannelView<'_> {
             Skip::BeforeJoin
         } else if !self.level.level.admits(relevance) {
             Skip::Level
-        } else if message.seq <= read_state.read
-            || (read_state.read_index > 0 && message.index <= read_state.read_index)
-        {
+        } else if is_read(message, self.name, read_state) {
             Skip::Read
-        } else if message.seq <= read_state.hidden_through
+        } else if (message.seq <= read_state.hidden_through && !message.is_read_only_in_thread())
             || read_state.hidden.binary_search(&message.seq).is_ok()
         {
             Skip::Hidden
@@ -118,6 +127,14 @@ impl ChannelView<'_> {
     }
 }
 
+/// Whether a user has read a message: in its channel, in its thread, or with everything else. The placeholder of a streamed
+/// message does not count.
+pub(crate) fn is_read(message: &Candidate, user: &UserId, read_state: &ReadState) -> bool {
+    (message.due().0 <= read_state.read && !message.is_read_only_in_thread())
+        || message.is_read_in_thread(user)
+        || (read_state.read_index > 0 && message.index <= read_state.read_index)
+}
+
 /// How a message concerns a member.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MessageRelevance {
@@ -125,7 +142,10 @@ pub(crate) struct MessageRelevance {
     pub relevance: Relevance,
     /// The entry that makes it due: the one that added the mention, or else the message.
     pub entry: (Seq, Ts),
-    is_target: bool,
+    /// Whether the message is in the member's named round even without a mention.
+    is_addressed: bool,
+    /// Whether the member follows its thread.
+    is_follower: bool,
 }
 
 impl MessageRelevance {
@@ -145,11 +165,13 @@ impl MessageRelevance {
             }
         }
         let is_target = message.targets.contains(&member.number);
+        let is_listed_follower = message.followers().binary_search(&member.user).is_ok();
+        let is_addressed = is_target || is_listed_follower;
         let (kind, entry) = match (named, broadcast) {
             (Some(entry), _) => (RoundKind::Named, entry),
-            _ if is_target => (RoundKind::Named, (message.seq, message.ts)),
+            _ if is_addressed => (RoundKind::Named, message.due()),
             (_, Some(entry)) => (RoundKind::Wide, entry),
-            _ => (RoundKind::Ordinary, (message.seq, message.ts)),
+            _ => (RoundKind::Ordinary, message.due()),
         };
         // `as_of` may precede recent joins, as when management was unreachable, so the time of the join decides where it is known.
         let joined_later = member.since > message.as_of && view.is_none_or(|view| view.joined_at.is_none());
@@ -163,15 +185,16 @@ impl MessageRelevance {
             kind,
             relevance,
             entry,
-            is_target,
+            is_addressed,
+            is_follower: is_listed_follower || message.thread.as_ref().is_some_and(|thread| thread.is_direct),
         }
     }
 
-    /// The time of the entry that makes the message due in a span. A target whom an edit mentions has two such entries.
+    /// The time of the entry that makes the message due in a span. A target or follower whom an edit mentions has two such entries.
     fn due_in(&self, message: &Candidate, span: Span) -> Option<Ts> {
         match self.entry {
             (seq, ts) if span.contains(seq) => Some(ts),
-            _ => (self.is_target && span.contains(message.seq)).then_some(message.ts),
+            _ => (self.is_addressed && span.contains(message.due().0)).then_some(message.due().1),
         }
     }
 }
@@ -185,6 +208,8 @@ struct Hit {
     seq: Seq,
     due: Ts,
     capped: bool,
+    /// The root of a reply that is read in its thread instead of in its channel.
+    thread: Option<Seq>,
 }
 
 /// Decides a round for the users of one page.
@@ -225,7 +250,8 @@ impl<'a> Decider<'a> {
         let mut pairs = Vec::new();
         if self.selection.kind() == RoundKind::Named {
             let mention = Subject::Mention(Audience::User(member.user.clone()));
-            for subject in [mention, Subject::Target(member.number)] {
+            let follower = Subject::Follower(member.user.clone());
+            for subject in [mention, Subject::Target(member.number), follower] {
                 for (_, list) in self.selection.lists(&subject) {
                     pairs.extend(list.messages.iter().map(|index| block_pair(&messages[*index])));
                 }
@@ -248,6 +274,7 @@ impl<'a> Decider<'a> {
             RoundKind::Named => {
                 visit(Subject::Mention(Audience::User(member.user.clone())));
                 visit(Subject::Target(member.number));
+                visit(Subject::Follower(member.user.clone()));
             }
             RoundKind::Wide => {
                 visit(Subject::Mention(Audience::Everybody));
@@ -301,21 +328,27 @@ impl<'a> Decider<'a> {
                 let skip = self.content_skips[*index]
                     .or(is_expired(due, self.rules.now_ms).then_some(Skip::Expired))
                     .or_else(|| match &view {
-                        Some(view) => view.skip(message, relevance.relevance),
+                        Some(view) => view.skip(message, &relevance),
                         None => Some(Skip::NoAccess),
                     })
                     .or(is_blocked.then_some(Skip::Blocked));
                 // These reasons also apply to the older messages that were dropped.
-                capped &= !matches!(skip, Some(Skip::Read | Skip::BeforeJoin));
+                capped &=
+                    !matches!(skip, Some(Skip::Read | Skip::BeforeJoin)) || message.is_read_only_in_thread();
                 last_skip = last_skip.max(skip);
-                hits.extend(skip.is_none().then_some(Hit {
-                    mention: relevance.relevance != Relevance::Ordinary,
-                    ts: message.ts,
-                    channel: channel.number,
-                    seq: message.seq,
-                    due,
-                    capped: false,
-                }));
+                hits.extend(
+                    skip.is_none().then_some(Hit {
+                        mention: relevance.relevance != Relevance::Ordinary,
+                        ts: message.ts,
+                        channel: channel.number,
+                        seq: message.seq,
+                        due,
+                        capped: false,
+                        thread: (message.thread.as_ref())
+                            .filter(|_| message.named_only)
+                            .map(|thread| thread.root),
+                    }),
+                );
             }
             hits[first..].iter_mut().for_each(|hit| hit.capped = capped);
         }
@@ -338,9 +371,9 @@ fn notice(hits: &[Hit]) -> Option<Notice> {
         more: u32::try_from(hits.len() - 1).unwrap_or(u32::MAX),
         more_capped: hits.iter().any(|hit| hit.capped),
         more_channels: u32::try_from(more_channels).unwrap_or(u32::MAX),
-        covers_more: hits
-            .iter()
-            .all(|hit| hit.channel == displayed.channel && hit.seq <= displayed.seq),
+        covers_more: hits.iter().all(|hit| {
+            (hit.channel, hit.thread) == (displayed.channel, displayed.thread) && hit.seq <= displayed.seq
+        }),
     })
 }
 

@@ -89,9 +89,8 @@ impl Reader {
             filter.skip(&message),
             is_expired(relevance.entry.1, now_ms).then_some(Skip::Expired),
             member.is_none().then_some(Skip::NotMember),
-            view.as_ref().map_or(Some(Skip::NoAccess), |view| {
-                view.skip(&message, relevance.relevance)
-            }),
+            view.as_ref()
+                .map_or(Some(Skip::NoAccess), |view| view.skip(&message, &relevance)),
         ];
         let skip = skips.into_iter().flatten().min();
         Ok(ExplainedDecision {

@@ -21,6 +21,8 @@ pub enum Subject {
     Mention(Audience),
     /// One of its targets.
     Target(UserNumber),
+    /// A follower of its thread.
+    Follower(UserId),
 }
 
 /// The rules that apply to a message regardless of its recipient.
@@ -196,6 +198,7 @@ impl Selection {
                 + message.text.len()
                 + size_of_val(message.mentions.as_slice())
                 + size_of_val(message.targets.as_slice())
+                + size_of_val(message.followers())
                 + list_count * size_of::<(Subject, List)>();
             self.channels[channel].positions.insert(message.seq, index);
             self.messages.push(message);
@@ -284,7 +287,7 @@ impl Selection {
 /// The subjects for whom a message may be due in a round.
 fn due_subjects(kind: RoundKind, message: &Candidate, span: Span, now_ms: u64) -> Vec<Subject> {
     let is_due = |seq, ts| span.contains(seq) && !is_expired(ts, now_ms);
-    let is_new = is_due(message.seq, message.ts);
+    let is_new = is_due(message.due().0, message.due().1);
     let mentions = |by_name: bool| {
         let due = message.mentions.iter().filter(move |mention| {
             matches!(mention.audience, Audience::User(_)) == by_name && is_due(mention.seq, mention.ts)
@@ -297,7 +300,9 @@ fn due_subjects(kind: RoundKind, message: &Candidate, span: Span, now_ms: u64) -
             // Number 0 is a target that did not exist.
             let targets = message.targets.iter().filter(|target| is_new && target.0 > 0);
             let targets = targets.map(|target| Subject::Target(*target));
-            mentions(true).chain(targets).collect()
+            let followers = message.followers().iter().filter(|_| is_new);
+            let followers = followers.map(|user| Subject::Follower(user.clone()));
+            mentions(true).chain(targets).chain(followers).collect()
         }
         // A targeted message belongs to the named round for all its readers.
         _ if !message.targets.is_empty() => Vec::new(),

@@ -28,6 +28,9 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         let feature = append.lock.map_or(Feature::ATTRIBUTION, |_| Feature::KEY_LOCKS);
         upgrade::require(ctx, &replica, feature)?;
     }
+    if append.notify {
+        upgrade::require(ctx, &replica, Feature::EDIT_PUSH)?;
+    }
     let received = Instant::now();
     let now = ctx.cluster.now_ms();
     let claims = writer(ctx, append.by, now)?;
@@ -52,6 +55,7 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         change,
         note: (!append.note.is_empty()).then(|| Box::new(append.note)),
         lock: append.lock,
+        notify: append.notify,
     });
     let submission = submit(ctx, peer, &replica, command)?;
     let changed = slow_log::commit(ctx, &replica, submission, channel, received, now).await;

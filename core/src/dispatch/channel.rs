@@ -1,6 +1,6 @@
 //! History reads from a channel's log on its message shard.
 
-use throng_protocol::cluster::{Anchor, ChannelRequest, Direction, Grant, Refusal, Reply, ReplyResult};
+use throng_protocol::cluster::{Anchor, ChannelRequest, Direction, Grant, Page, Refusal, Reply, ReplyResult};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq};
 use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
@@ -22,15 +22,18 @@ pub(super) async fn read(ctx: &Context, log: ShardChannel, request: ChannelReque
             grant,
             fences,
         } => {
-            let query = PageQuery {
-                anchor,
-                direction,
-                limit: limit.clamp(1, PAGE_ENTRIES_MAX),
-                bytes_target: PAGE_BYTES_TARGET,
-                fences,
-                reader: None,
-            };
-            page(ctx, log, query, grant.as_ref()).await
+            let mut query = page_query(anchor, direction, limit);
+            query.fences = fences;
+            page(ctx, log, query, grant.as_ref(), query::page).await
+        }
+        ChannelRequest::CompactPage {
+            anchor,
+            direction,
+            limit,
+            grant,
+        } => {
+            let query = page_query(anchor, direction, limit);
+            page(ctx, log, query, grant.as_ref(), query::compact_page).await
         }
         ChannelRequest::Changes {
             from,
@@ -79,14 +82,33 @@ pub(super) async fn read(ctx: &Context, log: ShardChannel, request: ChannelReque
     }
 }
 
+fn page_query(anchor: Anchor, direction: Direction, limit: u32) -> PageQuery {
+    PageQuery {
+        anchor,
+        direction,
+        limit: limit.clamp(1, PAGE_ENTRIES_MAX),
+        bytes_target: PAGE_BYTES_TARGET,
+        fences: false,
+        reader: None,
+    }
+}
+
+type ReadPage = fn(&dyn View, ChannelNumber, &PageQuery) -> Result<Option<Page>, ApplyError>;
+
 /// Reads a history page. A request for fences is refused if it has a member's grant, since fences reveal who was removed.
-async fn page(ctx: &Context, log: ShardChannel, query: PageQuery, grant: Option<&Grant>) -> ReplyResult {
+async fn page(
+    ctx: &Context,
+    log: ShardChannel,
+    query: PageQuery,
+    grant: Option<&Grant>,
+    read_page: ReadPage,
+) -> ReplyResult {
     if grant.is_some() && query.fences {
         let text = "fences cannot be requested on behalf of a user";
         return Err(refused(Code::InvalidField, text));
     }
     let page = message::read(ctx, log, grant, |view, reader| {
-        query::page(view, log.channel, &PageQuery { reader, ..query })
+        read_page(view, log.channel, &PageQuery { reader, ..query })
     })
     .await?;
     let page = page.ok_or_else(|| channel_unknown(log.channel))?;
@@ -109,12 +131,8 @@ async fn read_skipping(
             query::skip_publications(view, log.channel, anchor)?
         };
         let query = PageQuery {
-            anchor: Anchor::Seq(start),
-            direction: Direction::Before,
-            limit: limit.clamp(1, PAGE_ENTRIES_MAX),
-            bytes_target: PAGE_BYTES_TARGET,
-            fences: false,
             reader,
+            ..page_query(Anchor::Seq(start), Direction::Before, limit)
         };
         query::page(view, log.channel, &query)
     });

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{
     AccessLosses, ChannelUpdate, GroupUpdate, LegacyGroupUpdate, LossScope, Refusal, Reply, ReplyResult,
-    RevokedUsers, UPDATE_ENTRIES_MAX, UpdateTarget, group_hash,
+    RevokedUsers, RowChange, UPDATE_ENTRIES_MAX, UpdateTarget, group_hash,
 };
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, Seq, ShardId, UserNumber};
 use throng_protocol::limits::NEWS_ITEMS_MAX;
@@ -230,6 +230,10 @@ impl Reader<'_> {
                 break;
             }
         }
+        if let Some(update) = update.as_mut().filter(|update| update.truncated) {
+            // The omitted entries may be replies.
+            update.threads.insert(0);
+        }
         Ok(update)
     }
 }
@@ -294,6 +298,14 @@ pub(super) async fn notify(ctx: &Context, shard: ShardId, users: Vec<UserNumber>
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     replica.check_lease().await?;
     ctx.presence.notify_list_changed(shard, &users);
+    Ok(Reply::Done)
+}
+
+/// Notifies the online devices of a user that a row has changed.
+pub(super) async fn notify_row(ctx: &Context, shard: ShardId, change: RowChange) -> ReplyResult {
+    let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
+    replica.check_lease().await?;
+    ctx.presence.notify_rows_changed(shard, &[change]);
     Ok(Reply::Done)
 }
 

@@ -1,20 +1,23 @@
-//! Threads and pins on their message shard: pinning, reads of the indexes, and what a reply needs beyond an ordinary append.
+//! Threads and pins on their message shard: pinning, following, reads of the indexes, and what a reply needs beyond an ordinary append.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::threads::{ThreadOperation, ThreadsRequest};
-use throng_protocol::cluster::{GrantClaims, Refusal, Reply, ReplyResult, Requester};
+use throng_protocol::cluster::{
+    GrantClaims, Refusal, Reply, ReplyResult, Requester, RowChange, ShardRequest,
+};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, UserId, UserNumber};
 use throng_protocol::model::StoredOptions;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_protocol::rate_limit::Kind;
-use throng_state::command::{Command, MessageCommand, PinCommand};
+use throng_state::Verdict;
+use throng_state::command::{Command, MessageCommand, PinCommand, ThreadCommand};
 use throng_state::query::{self, IndexQuery};
 
 use super::authorization::writer;
 use super::message::{self, ShardChannel, redact_refusal};
-use super::{Context, upgrade};
+use super::{Context, forward, upgrade};
 use crate::cluster::rate_limits::{AdmissionRequest, Outcome};
 use crate::refusal::denied;
 use crate::reply::done;
@@ -39,6 +42,20 @@ pub(super) async fn execute(ctx: &Context, request: ThreadsRequest) -> ReplyResu
             let user = command.claims.number;
             let redact = |refusal| redact_refusal(&replica, refusal, channel, position.seq, user);
             pin(ctx, &replica, &command).await.map_err(redact)?;
+            Ok(Reply::Done)
+        }
+        ThreadOperation::Update(update) => {
+            upgrade::require(ctx, &replica, Feature::FOLLOWED_THREADS)?;
+            let claims = writer(ctx, request.by, ctx.cluster.now_ms())?;
+            let command = ThreadCommand {
+                channel,
+                claims,
+                update,
+            };
+            let user = command.claims.number;
+            let redact = |refusal| redact_refusal(&replica, refusal, channel, update.root.seq, user);
+            update_thread(ctx, &replica, &command).await.map_err(redact)?;
+            notify_devices(ctx, &replica, &command).await?;
             Ok(Reply::Done)
         }
         ThreadOperation::Read {
@@ -89,14 +106,63 @@ pub(super) fn prepare_reply(
     Ok(())
 }
 
-/// Proposes a pin or unpin only if a dry run has an effect, so that retries and refusals cost neither a log entry nor a token.
 async fn pin(ctx: &Context, replica: &Replica, command: &PinCommand) -> Result<(), Refusal> {
     // Unlike a reaction, it appends an entry at once, so the channel's limit applies.
     let admission = AdmissionRequest::granted(&command.claims, Some(command.channel), Kind::Change);
-    // Later calls must not overtake an attempt that its edge has given up.
-    let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(command.position);
-    let _attempt = ctx.attempts.begin(&admission, ClientMessageId(key)).await?;
     let dry_run = || replica.read(|view| query::forecast_pin(view, command));
+    let proposal = MessageCommand::Pin(command.clone());
+    propose_if_effective(
+        ctx,
+        replica,
+        (&admission, key(command.position)),
+        &dry_run,
+        proposal,
+    )
+    .await
+}
+
+async fn update_thread(ctx: &Context, replica: &Replica, command: &ThreadCommand) -> Result<(), Refusal> {
+    let admission = AdmissionRequest::granted(&command.claims, None, Kind::Change);
+    let dry_run = || replica.read(|view| query::forecast_thread_update(view, command));
+    let proposal = MessageCommand::UpdateThread(command.clone());
+    let key = key((command.channel, command.update.root));
+    propose_if_effective(ctx, replica, (&admission, key), &dry_run, proposal).await
+}
+
+/// Tells the user's devices of a change in a thread. A repeat does so too, because the first attempt may have failed here.
+async fn notify_devices(ctx: &Context, replica: &Replica, command: &ThreadCommand) -> Result<(), Refusal> {
+    let claims = &command.claims;
+    let session_shard = ctx
+        .cluster
+        .shard_of(PlacementKey::Session(&claims.app, &claims.user));
+    let info = replica.read(|view| query::channel(view, command.channel))?;
+    let (Ok(shard), Some(info)) = (session_shard, info) else {
+        return Ok(());
+    };
+    let change = RowChange {
+        user: claims.number,
+        channel: (info.group, info.channel),
+        read: None,
+    };
+    let request = ShardRequest::RowChanged(change).to(shard);
+    forward::call(ctx, shard, &request).await.map(drop)
+}
+
+/// Identifies the calls that must stay in order.
+fn key(subject: impl Hash) -> ClientMessageId {
+    ClientMessageId(BuildHasherDefault::<DefaultHasher>::default().hash_one(subject))
+}
+
+/// Proposes a command only if a dry run has an effect, so that retries and refusals cost neither a log entry nor a token.
+async fn propose_if_effective(
+    ctx: &Context,
+    replica: &Replica,
+    (admission, key): (&AdmissionRequest<'_>, ClientMessageId),
+    dry_run: &(dyn Fn() -> Result<Verdict<bool>, Refusal> + Sync),
+    command: MessageCommand,
+) -> Result<(), Refusal> {
+    // Later calls must not overtake an attempt that its edge has given up.
+    let _attempt = ctx.attempts.begin(admission, key).await?;
     if !matches!(dry_run()?, Ok(true)) {
         // The applied state may lack an acknowledged call. A proposal is ordered after that one, but an answer needs a barrier.
         replica.linearize().await?;
@@ -104,9 +170,8 @@ async fn pin(ctx: &Context, replica: &Replica, command: &PinCommand) -> Result<(
             return Ok(());
         }
     }
-    let ticket = ctx.cluster.rate_limits.admit(&admission)?;
-    let proposal = Command::Message(MessageCommand::Pin(command.clone()));
-    let result = replica.propose(proposal).await.and_then(done);
+    let ticket = ctx.cluster.rate_limits.admit(admission)?;
+    let result = replica.propose(Command::Message(command)).await.and_then(done);
     let outcome = result.as_ref().err().map_or(Outcome::Done, Outcome::from_refusal);
     ticket.settle(outcome);
     result

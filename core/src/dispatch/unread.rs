@@ -29,6 +29,12 @@ const CHANNELS_PER_YIELD: usize = 100;
 /// a count instead of a time, to keep the simulation deterministic.
 const COUNT_BATCH: usize = 50;
 
+/// The same if the user's threads are counted too. A channel in which the user has hundreds of them takes about a millisecond.
+const THREADS_COUNT_BATCH: usize = 10;
+
+/// The threads in one reply, at up to 60 bytes each. Later channels then have none.
+const THREADS_PER_REPLY_MAX: usize = 10_000;
+
 /// Stores read positions.
 pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> ReplyResult {
     if reads.len() > READS_MAX {
@@ -57,6 +63,7 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         position: read.read.position,
         generation: read.read.generation,
         back: read.back,
+        head: read.head,
         inbox: read.name.map(|(group, _)| (read.number, group)),
     };
     let reads = stored.into_iter().map(read).collect();
@@ -196,6 +203,7 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupUnread
     let index = replica.applied();
     let now_ms = ctx.cluster.now_ms();
     let mut counts = Vec::with_capacity(channel_count);
+    let mut threads_left = THREADS_PER_REPLY_MAX;
     for GroupUnreadQuery { grant, channels } in &groups {
         let claims = claims(ctx, grant, now_ms)?;
         // Check the grant even if nothing has changed: the edge is about to send this user the group's list updates.
@@ -204,14 +212,26 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupUnread
         }
         let is_fenced =
             replica.read(|view| query::is_fenced_since(view, claims.group_ref(), claims.version))?;
-        for chunk in channels.chunks(COUNT_BATCH) {
+        let has_threads = channels.iter().any(|query| query.threads);
+        for chunk in channels.chunks(if has_threads {
+            THREADS_COUNT_BATCH
+        } else {
+            COUNT_BATCH
+        }) {
             let counted = replica.read(|view| {
                 let counted = chunk
                     .iter()
                     .map(|query| count_channel(view, query, &claims, is_fenced, index, now_ms));
                 counted.collect::<Result<Vec<_>, _>>()
             })?;
-            counts.extend(counted.into_iter().collect::<Result<Vec<_>, _>>()?);
+            for result in counted {
+                let mut result = result?;
+                if let UnreadResult::Unread(unread) = &mut result {
+                    unread.threads.truncate(threads_left);
+                    threads_left -= unread.threads.len();
+                }
+                counts.push(result);
+            }
             yield_now().await;
         }
     }

@@ -114,7 +114,7 @@ records! {
     MessageScanRecord: V4 1, V5 2;
     ScanTargetRecord: V4 1, V5 2;
     BlockedUserRecord: V3 1;
-    ReadRecord: V2 1;
+    ReadRecord: V2 1, V5 2;
     ExceptionRecord: V2 1;
     SumsRecord: V2 1, V3 2;
     UpgradedRecord: V2 1;
@@ -125,7 +125,7 @@ records! {
     DeletedChannelsRecord: V3 1;
     ChannelMarkRecord: V3 1;
     DraftCleanupRecord: V3 1;
-    DeviceRecord: V3 1;
+    DeviceRecord: V3 1, V5 2;
     SignOutRecord: V3 1;
     TokenOwnerRecord: V3 1;
     AppSettingsRecord: V3 1, V4 2, V5 3;
@@ -163,8 +163,10 @@ records! {
     AnnotationsRecord: V4 1;
     ReactorRecord: V4 1, V5 2;
     IndexRecord: V4 1;
-    ReplyRecord: V4 1;
+    ReplyRecord: V4 1, V5 2;
     ThreadRecord: V4 1;
+    UserThreadRecord: V5 1;
+    ThreadMentionRecord: V5 1;
     FileRecord: V4 1;
     EvidenceRecord: V5 1;
     SuspensionRecord: V5 1;

@@ -404,3 +404,28 @@ pub const REMOVED_RUN_SCAN_MAX: usize = 512;
 
 /// The distance from the far end of a skipped run within which a page keeps a placeholder, so that a view can show the run.
 pub(crate) const PLACEHOLDER_DISTANCE_MAX: u64 = 20;
+
+/// The followers of a thread that get its pushes and live notices: the most recently active ones. It is two pages of a push round.
+pub const THREAD_FOLLOWERS_NOTIFIED_MAX: usize = 1_000;
+
+/// The threads of one channel that a user's counts examine: this many with the newest roots, and as many with the newest replies. One
+/// without unread replies costs a lookup.
+pub const THREADS_EXAMINED_MAX: usize = 500;
+
+/// The threads of one channel that are listed and counted for a user. Each costs up to [`UNREAD_REPLIES_MAX`] small records.
+pub const THREADS_LISTED_MAX: usize = 100;
+
+/// The newest replies of a thread among which the unread ones are counted. Apps show "99+" anyway.
+pub const UNREAD_REPLIES_MAX: usize = 100;
+
+/// The newest mentions in a channel's threads that are examined for each user, role and user group. Every count reads them, even if they are read.
+pub const THREAD_MENTIONS_EXAMINED_MAX: usize = 200;
+
+/// The users of expired threads that one retention pass removes from a channel, or examines.
+pub const EXPIRED_THREAD_USERS_MAX: usize = 256;
+
+/// The followers of threads that one read of list updates examines, in about five milliseconds. Beyond that, it notifies all members.
+pub const UPDATE_FOLLOWERS_MAX: usize = 5_000;
+
+/// The bound of [`THREAD_MENTIONS_EXAMINED_MAX`] over all of a user's roles and user groups.
+pub const THREAD_MENTIONS_EXAMINED_IN_ALL_MAX: usize = 1_000;

@@ -15,6 +15,7 @@ mod extension;
 pub(crate) mod fence;
 pub(crate) mod fence_order;
 pub mod files;
+pub(crate) mod follow;
 mod import;
 pub(crate) mod journal;
 pub(crate) mod last;
@@ -39,6 +40,7 @@ pub(crate) mod signal;
 mod sums;
 pub(crate) mod target;
 pub(crate) mod thread;
+pub(crate) mod thread_mentions;
 pub(crate) mod unquote;
 pub(crate) mod unread;
 pub(crate) mod unread_backfill;
@@ -86,6 +88,9 @@ pub(crate) fn apply(cx: &ApplyContext<'_>, command: &MessageCommand, effects: &m
             Ok(Reply::Reacted { state, changed })
         }
         MessageCommand::Pin(command) => pin::pin(cx.view, cx.index, command, effects).map(|_| Reply::Done),
+        MessageCommand::UpdateThread(command) => {
+            follow::update(cx.view, cx.index, command, effects).map(|_| Reply::Done)
+        }
         MessageCommand::Files(command) => files::apply(cx.view, command, effects),
         MessageCommand::Import(command) => import::import(cx, command, effects),
         MessageCommand::Publish {

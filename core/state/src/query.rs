@@ -6,6 +6,7 @@ mod deletion;
 mod directory;
 mod events;
 mod feed;
+mod followed_threads;
 mod forecast;
 mod hidden;
 mod inbox;
@@ -102,8 +103,8 @@ pub use membership::{ListDetails, departed, list_details, member_since, membersh
 pub use mentions::{MentionPageQuery, inbox_mentions, mentions};
 pub use message::{
     ChannelHead, ExtensionsPage, SentEntry, changes, channel, channel_head, check_channel_read,
-    check_group_read, extensions, find_by_idempotency_key, is_hidden_from, message_options, messages,
-    needs_clock_update, page, page_range, read_range, retention_due, signal, signal_by_grant,
+    check_group_read, compact_page, extensions, find_by_idempotency_key, is_hidden_from, message_options,
+    messages, needs_clock_update, page, page_range, read_range, retention_due, signal, signal_by_grant,
     targeted_readers, versions,
 };
 pub use missed::{MissedBudget, missed};
@@ -122,7 +123,9 @@ pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
 pub use reports::{ReportQuery, changes_report, oldest_evidence, report_files, reports};
 #[doc(hidden)]
-pub use threads::{IndexQuery, added_mentions, forecast_pin, indexed, reply_recipients, skip_replies};
+pub use threads::{
+    IndexQuery, added_mentions, forecast_pin, forecast_thread_update, indexed, reply_recipients, skip_replies,
+};
 pub use unread::{has_changed, unread};
 
 /// The shard's cluster version.

@@ -33,6 +33,15 @@ fn text_size(text: &str) -> usize {
     text.len() + 16
 }
 
+/// Whether [`to_response`] keeps all entries of a page.
+pub(crate) fn fits_frame(page: &Page, reader: UserNumber) -> bool {
+    page.entries
+        .iter()
+        .map(|entry| weight(entry, reader))
+        .sum::<usize>()
+        <= PAGE_FRAME_BYTES
+}
+
 /// The response to a `Sync` or `History`. Entries that do not fit into one frame are dropped at the end far from the anchor, where
 /// the client continues. Messages targeted at other users are withheld.
 pub(crate) fn to_response(

@@ -53,6 +53,7 @@ impl Requests {
                         found: resolved.clone(),
                     },
                     lock: None,
+                    notify: false,
                     note: Note::default(),
                 };
                 let shard = info.shard;

@@ -8,6 +8,8 @@ use throng_protocol::model::EntryKind;
 use throng_protocol::rpc;
 
 use super::{Requests, Response, handlers};
+use crate::limits::CACHED_EDIT_BYTES_MAX;
+use crate::live::page::fits_frame;
 use crate::rejection::Rejection;
 use crate::upstream::{Deadline, PageQuery};
 
@@ -56,25 +58,61 @@ impl Requests {
         let deadline = Deadline::start();
         let (mut granted, info) = self.grant_and_channel(group, channel, deadline).await?;
         let limit = if limit == 0 { PAGE_ENTRIES_DEFAULT } else { limit };
-        let query = PageQuery {
+        let mut query = PageQuery {
             anchor,
             direction,
             limit,
             grant: None,
         };
-        let page = self.page(&info, query.clone(), &mut granted, deadline).await?;
-        if let Some(skip) = skip
-            && let Some(start) = self.anchor_after_skip(&info, skip, &page, deadline).await?
-        {
+        let mut page = self.page(&info, query.clone(), &mut granted, deadline).await?;
+        let Some(skip) = skip else {
+            return Ok((info.number, page));
+        };
+        if let Some(start) = self.anchor_after_skip(&info, skip, &page, deadline).await? {
             let anchor = Anchor::Seq(start.seq);
-            let earlier = self
-                .page(&info, PageQuery { anchor, ..query }, &mut granted, deadline)
-                .await?;
+            let beyond = PageQuery {
+                anchor,
+                ..query.clone()
+            };
+            let earlier = self.page(&info, beyond.clone(), &mut granted, deadline).await?;
             if earlier.epoch == start.epoch {
-                return Ok((info.number, earlier));
+                (query, page) = (beyond, earlier);
             }
         }
+        let edits = page
+            .entries
+            .iter()
+            .filter(|entry| entry.kind == EntryKind::Modify);
+        if skip.skip_superseded && edits.map(|edit| edit.body.len()).sum::<usize>() > CACHED_EDIT_BYTES_MAX {
+            page = Box::pin(self.compact_page(skip, &query, page)).await?;
+        }
         Ok((info.number, page))
+    }
+
+    /// Reads a page again, from the shard and without the bodies of superseded edits. An older core leaves it as it is.
+    async fn compact_page(
+        &self,
+        history: &History,
+        query: &PageQuery,
+        full: Page,
+    ) -> Result<Page, Rejection> {
+        let call = self.call(&history.group, &history.channel, |info, grant| {
+            let request = rpc!(ChannelRequest::CompactPage {
+                anchor: query.anchor,
+                direction: query.direction,
+                limit: query.limit,
+                grant: Some(grant),
+            });
+            request.of(info.shard, info.number)
+        });
+        match call.await {
+            // A frame that dropped an entry could drop the only copy of a body.
+            Ok((_, page)) if page.epoch == full.epoch && fits_frame(&page, self.member.identity.number) => {
+                Ok(page)
+            }
+            Err(error) if !error.unsupported => Err(error),
+            _ => Ok(full),
+        }
     }
 
     /// The anchor beyond the entries that a request skips, given its page without a skip; `None` if there are none.
@@ -94,7 +132,9 @@ impl Requests {
                     .is_some_and(|stored| stored.said.uncounted)
         };
         let is_empty = |entry: &Entry| {
-            entry.kind != EntryKind::Message || entry.hole != Hole::None || may_be_reply(entry)
+            // A removed root keeps the summary of its replies.
+            let is_removed = entry.hole != Hole::None && entry.annotations.is_none();
+            entry.kind != EntryKind::Message || is_removed || may_be_reply(entry)
         };
         let has_more = match skip.direction {
             Direction::Before => page.prev >= page.oldest,

@@ -68,6 +68,7 @@ impl Queue {
         match self.waiting.get_mut(&key).and_then(|reports| reports.last_mut()) {
             Some((last, replies)) if can_merge(last, &read) => {
                 last.read.position = last.read.position.max(read.read.position);
+                last.head = last.head.max(read.head);
                 replies.push(reply);
             }
             _ if is_full => return false,
@@ -231,6 +232,7 @@ mod tests {
             },
             back: rewind,
             name: None,
+            head: Seq(0),
         }
     }
 

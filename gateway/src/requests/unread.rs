@@ -33,7 +33,8 @@ impl Requests {
         let (mut granted, info) = self
             .grant_and_channel(&mark.group, &mark.channel, deadline)
             .await?;
-        self.check_position(&info, mark.read.position, &mut granted, deadline)
+        let head = self
+            .check_position(&info, mark.read.position, &mut granted, deadline)
             .await?;
         let identity = &self.member.identity;
         if mark.back && !self.context.directory.is_down(&identity.app, &mark.group) {
@@ -51,6 +52,7 @@ impl Requests {
             channel: info.number,
             read: mark.read,
             back: mark.back,
+            head,
             name: Some((mark.group.clone(), mark.channel.clone())),
         };
         if !mark.back {
@@ -116,17 +118,17 @@ impl Requests {
         Err(Rejection::new(Code::TargetUnknown, text))
     }
 
-    /// Refuses a position that is beyond the log's head, or in another epoch.
+    /// Refuses a position that is beyond the log's head, or in another epoch. Returns the head.
     pub(super) async fn check_position(
         &self,
         info: &ChannelInfo,
         position: Position,
         granted: &mut GrantLookup,
         deadline: Deadline,
-    ) -> Result<(), Rejection> {
+    ) -> Result<Seq, Rejection> {
         let end = self.page(info, PageQuery::newest(), granted, deadline).await?;
         if position.epoch == end.epoch && position.seq <= end.head {
-            return Ok(());
+            return Ok(end.head);
         }
         let text = format!(
             "the log ends at {} of epoch {}: the position is beyond it",

@@ -195,7 +195,7 @@ impl Connection {
             () = sleep_until_opt(wake) => self.wake(),
             update = inbox_update(self.requests.as_ref()) => self.inbox_changed(update),
             notification = next_notification(watch) => match notification {
-                Notification::ListChanged(channels) => self.session.rows_changed(ListChanged { channels }),
+                Notification::ListChanged(channels) => self.list_changed(ListChanged { channels }),
                 Notification::Updates(frames) => self.session.list_updates(frames),
                 Notification::Profiles => self.profiles_changed(),
                 Notification::Receipts => self.receipts_changed(),
@@ -293,6 +293,13 @@ impl Connection {
             let until = Instant::now() + Duration::from_millis(wait_ms);
             self.paused_until = Some(self.paused_until.map_or(until, |pause| pause.max(until)));
         }
+    }
+
+    fn list_changed(&mut self, changed: ListChanged) {
+        self.session.rows_changed(changed);
+        let threads = self.watch().and_then(|watch| watch.take_threads_notice());
+        self.session
+            .list_updates(threads.map(|changed| Message::from(changed).encode()));
     }
 
     fn profiles_changed(&mut self) {

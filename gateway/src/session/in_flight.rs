@@ -75,7 +75,8 @@ impl InFlightRequests {
             request @ (ServerRequest::Send(_)
             | ServerRequest::Change(_)
             | ServerRequest::React(_)
-            | ServerRequest::PinMessage(_)) => self.write(requests, request),
+            | ServerRequest::PinMessage(_)
+            | ServerRequest::UpdateThread(_)) => self.write(requests, request),
             ServerRequest::Resume(resume) => {
                 self.resumes.insert(resume.request, resume.places.len());
                 let positions = resume
@@ -224,6 +225,7 @@ fn write_cost(request: &ServerRequest) -> Option<(SendKey, usize)> {
         }
         ServerRequest::React(m) => Some(((m.group.clone(), m.channel.clone()), m.reaction.as_str().len())),
         ServerRequest::PinMessage(m) => Some(((m.group.clone(), m.channel.clone()), 0)),
+        ServerRequest::UpdateThread(m) => Some(((m.group.clone(), m.channel.clone()), 0)),
         _ => None,
     }
 }

@@ -310,6 +310,7 @@ mod tests {
             change: Change::Delete.into(),
             lock: None,
             note: Default::default(),
+            notify: false,
         });
         for (request, deadline) in [
             (deletion.to(SHARD), Deadline::start()),

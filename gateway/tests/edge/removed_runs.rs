@@ -15,6 +15,7 @@ async fn with_a_core_of_wire_12_a_run_is_returned_in_both_directions() {
     for (anchor, direction, seq) in [(6, Direction::Before, 5), (1, Direction::After, 2)] {
         let history = History {
             skip_removed: true,
+            skip_superseded: false,
             ..frames::history(client.next_request(), 1, anchor, direction, 1)
         };
         assert_eq!(

@@ -22,6 +22,7 @@ pub enum DeviceOperation {
         /// The device's name.
         name: DeviceId,
         /// The registration.
+        #[serde(with = "super::encoding::Device")]
         device: Device,
         /// When the session's token was issued, in Unix milliseconds. The request is refused if the user has signed out since. `None`
         /// if the app itself registers the device; edges may not send `None`.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use personal::Recipient;
 
+use crate::cluster::encoding::Since;
 use crate::frames::listing::{LastMessage, RowUpdate, UpdateItem};
 use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserNumber};
 use crate::model::limits::NEWS_ITEMS_MAX;
@@ -90,6 +91,9 @@ pub struct ChannelUpdate {
     pub ask: BTreeSet<u64>,
     /// Whether any member's row may change in a way that `entries` do not convey.
     pub all_ask: bool,
+    /// The marks of the members whose threads may have changed. 0 stands for all members.
+    #[serde(with = "Since::<5>")]
+    pub threads: BTreeSet<u64>,
 }
 
 /// A message or its removal. All fields but `seq` describe the message.
@@ -150,6 +154,7 @@ impl ChannelUpdate {
             last: None,
             ask: BTreeSet::new(),
             all_ask: false,
+            threads: BTreeSet::new(),
         }
     }
 
@@ -186,6 +191,7 @@ impl ChannelUpdate {
         self.oldest = self.oldest.max(earlier.oldest);
         self.last = self.last.take().or(earlier.last);
         self.ask.append(&mut earlier.ask);
+        self.threads.append(&mut earlier.threads);
         self.all_ask |= earlier.all_ask;
     }
 
@@ -195,7 +201,7 @@ impl ChannelUpdate {
         let hash_count: usize = mentions
             .map(|hashes| hashes.audiences.len() + hashes.users.len())
             .sum();
-        self.entries.len() + self.ask.len() + hash_count
+        self.entries.len() + self.ask.len() + self.threads.len() + hash_count
     }
 
     /// The mentions of its new messages.

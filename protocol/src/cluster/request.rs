@@ -451,6 +451,14 @@ pub enum ChannelRequest {
         /// Whether the replies that are only in their threads are skipped too.
         skip_replies: bool,
     },
+    /// Like `Page`, but an edit has no body if a later one has superseded it, or if its message is in the page.
+    CompactPage {
+        anchor: Anchor,
+        direction: Direction,
+        limit: u32,
+        /// The reader's grant; `None` for the app's back end. `None` is not accepted from edges.
+        grant: Option<Grant>,
+    },
 }
 
 impl ChannelRequest {
@@ -587,6 +595,9 @@ pub enum ShardRequest {
     /// Makes a session shard tell users' devices of the users' own reactions. Not from edges.
     #[doc(hidden)]
     Reacted { notices: Vec<super::ReactionNotice> },
+    /// Makes a session shard tell a user's devices that a row of their lists has changed. Not from edges.
+    #[doc(hidden)]
+    RowChanged(super::RowChange),
 }
 
 impl ShardRequest {

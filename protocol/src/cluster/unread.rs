@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::notify::stored::UserSettings;
+use super::threads::ThreadUnread;
 use super::{ChannelLocation, Grant, Membership};
 use crate::cluster::encoding::Since;
 use crate::frames::listing::{LastContent, LastMessage, ListRow};
@@ -40,6 +41,9 @@ pub struct UserRead {
     /// The channel's name, for the notification of the user's devices. Without it they request their lists.
     #[serde(with = "Since::<3>")]
     pub name: Option<(GroupId, ChannelId)>,
+    /// The head of the log at the time of the report.
+    #[serde(with = "Since::<5>")]
+    pub head: Seq,
 }
 
 /// A user's settings for one channel in the channel list.
@@ -75,6 +79,9 @@ pub struct ChannelRead {
     pub kept: ChannelPrefs,
     /// The session shard's log index of the last change to this state.
     pub changed: u64,
+    /// The head of the log at the last report of `read`.
+    #[serde(with = "Since::<5>")]
+    pub head_when_read: Seq,
 }
 
 /// A user's read state in the requested channels, from the user's session shard.
@@ -120,6 +127,15 @@ pub struct UnreadQuery {
     pub known: u64,
     /// Whether to return the last message too.
     pub last: bool,
+    /// Whether to return the user's threads too.
+    #[serde(with = "Since::<5>")]
+    pub threads: bool,
+    /// The head of the log when the user last reported `position`.
+    #[serde(with = "Since::<5>")]
+    pub head_when_read: Seq,
+    /// Like `all`, for threads. Marking the channel as unread does not reset it.
+    #[serde(with = "Since::<5>")]
+    pub threads_all: u64,
 }
 
 /// A user's unread counts in one channel.
@@ -141,6 +157,9 @@ pub struct ChannelUnread {
     /// How many of the mentions are by name.
     #[serde(with = "Since::<3>")]
     pub named: u64,
+    /// If requested: the threads that the user follows or is mentioned in, unread ones first and then by their last replies.
+    #[serde(with = "Since::<5>")]
+    pub threads: Vec<ThreadUnread>,
 }
 
 impl ChannelUnread {
@@ -243,21 +262,21 @@ pub fn unread_queries(
         let Some(access) = &membership.open else { continue };
         for location in &access.channels {
             let read = reads.next().cloned().unwrap_or_default();
+            let all = read_all.get(&location.shard).copied().unwrap_or(0);
             let query = UnreadQuery {
                 channel: location.number,
                 position: read.read.map(|read| read.position),
                 again: read.read.is_some_and(|read| read.generation > 0),
-                all: read_all
-                    .get(&location.shard)
-                    .copied()
-                    .filter(|_| read.all)
-                    .unwrap_or(0),
+                all: if read.all { all } else { 0 },
                 since_ms: membership.since_ms.max(location.since_ms),
                 known: synced_index.map_or(0, |synced_index| synced_index(membership, location, &read)),
                 last: synced_index.is_some() || read.kept.was_hidden(),
                 hidden_epoch: read.hidden_epoch,
                 hidden: read.hidden,
                 hidden_last: read.hidden_last,
+                threads: false,
+                threads_all: all,
+                head_when_read: read.head_when_read,
             };
             let (index, count) = match open_batches.get(&location.shard) {
                 Some((index, count)) if *count < UNREAD_CHANNELS_MAX => (*index, *count),

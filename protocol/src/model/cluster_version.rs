@@ -173,6 +173,10 @@ gates! {
     exempts_changes_from_retention: V5;
     /// Whether there is the permission `react`, and the app's extension keys can be protected from members.
     protects_extensions: V5;
+    /// Whether users follow threads, mentions in threads count, and a removed root keeps its summary.
+    follows_threads: V5;
+    /// Whether an edit can make a silent message notify.
+    announces_edits: V5;
 }
 
 impl fmt::Display for ClusterVersion {

@@ -135,6 +135,9 @@ pub struct Device {
     pub language: String,
     /// Whether notifications omit the message text.
     pub hide_previews: bool,
+    /// Whether the badge in its pushes includes the unread replies in the user's threads. Set it if the app shows those.
+    #[serde(skip)]
+    pub thread_badge: bool,
 }
 
 /// An invalid field of a [`Device`].

@@ -135,6 +135,9 @@ pub const LIST_INTERVALS_S: std::ops::RangeInclusive<u8> = 1..=60;
 /// Maximum number of channels that a `ReadList` or a `ListChanged` names. A response has last-message previews for this many rows.
 pub const LIST_NAMED_MAX: usize = 50;
 
+/// Maximum number of a user's threads in one page, and so of those in one group. With the longest names they take 120 KiB.
+pub const THREADS_PER_PAGE_MAX: usize = 500;
+
 /// Maximum number of shards in the `news` of a `MarkAllRead`: well above the 100 message shards that a cluster can have.
 pub const LIST_NEWS_SHARDS_MAX: usize = 1_024;
 

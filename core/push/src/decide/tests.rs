@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use throng_protocol::cluster::push::{AddedMention, AudiencePage, ChannelMessages, Exclusion};
+use throng_protocol::cluster::push::{
+    AddedMention, AudiencePage, ChannelMessages, Exclusion, ThreadAudience,
+};
 use throng_protocol::device::Device;
 use throng_protocol::ids::{AppId, ChannelId, Epoch, RoleId, ShardId, UserId};
 use throng_protocol::model::AttachmentKind;
-use throng_protocol::notify::{LocalTime, QuietHours, UserSettings};
+use throng_protocol::notify::{LocalTime, NotifySetting, QuietHours, UserSettings};
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, RoundKey};
 
 use super::*;
@@ -47,6 +49,8 @@ fn message(seq: u64) -> Candidate {
         excluded: None,
         named_only: false,
         attachment: None,
+        announced: None,
+        thread: None,
     }
 }
 
@@ -189,6 +193,40 @@ fn a_message_belongs_to_the_first_kind_that_applies() {
     assert_eq!(targeted(&[], ANN).rounds(), [(Named, false)]);
     assert_eq!(targeted(&[Audience::Everybody], ANN).rounds(), [(Named, true)]);
     assert_eq!(targeted(&[Audience::Everybody], UserNumber(0)).rounds(), []);
+}
+
+#[test]
+fn a_reply_notifies_followers_at_the_level_mentions_until_they_read_its_thread() {
+    use RoundKind::{Named, Ordinary, Wide};
+    let reply = |mentions: &[(Audience, u64)], level, change: fn(&mut ThreadAudience)| {
+        let mut thread = ThreadAudience::default();
+        change(&mut thread);
+        let mut case = Case::of([Candidate {
+            named_only: true,
+            thread: Some(Box::new(thread)),
+            ..mentioning(1, mentions)
+        }]);
+        case.recipient.settings.global = Some(NotifySetting::from(level));
+        case.recipient.channels[0].read = Seq(9);
+        case.rounds()
+    };
+    let follows = |thread: &mut ThreadAudience| thread.followers.push(user("ann"));
+    let everybody = [(Audience::Everybody, 1)];
+    assert_eq!(reply(&[], NotifyLevel::All, |_| {}), []);
+    assert_eq!(reply(&[], NotifyLevel::Mentions, follows), [(Named, false)]);
+    assert_eq!(reply(&[], NotifyLevel::Named, follows), []);
+    assert_eq!(
+        reply(&[], NotifyLevel::All, |thread| thread.is_direct = true),
+        [(Ordinary, false)]
+    );
+    assert_eq!(reply(&everybody, NotifyLevel::Mentions, |_| {}), [(Wide, true)]);
+    assert_eq!(reply(&everybody, NotifyLevel::Mentions, follows), [(Named, true)]);
+    assert_eq!(
+        reply(&everybody, NotifyLevel::All, |thread| thread
+            .readers
+            .push(user("ann"))),
+        []
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use throng_protocol::cluster::{Memberships, Refusal, ShardRequest, UnreadTally};
 use throng_protocol::code::Code;
+use throng_protocol::device::Device;
 use throng_protocol::ids::{GroupId, UserId, UserNumber};
 use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::placement::Plane;
@@ -16,13 +17,31 @@ use tokio::time::{Instant, timeout_at};
 use super::Reader;
 use crate::limits::BADGE_READS_MAX;
 
+/// A user's badge count, for apps that show the user's threads and for those that do not. The latter could not clear a reply: their
+/// list shows nothing unread, so they may never report a read position.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Badge {
+    with_threads: u64,
+    without_threads: u64,
+}
+
+impl Badge {
+    pub fn on(self, device: &Device) -> u64 {
+        if device.thread_badge {
+            self.with_threads
+        } else {
+            self.without_threads
+        }
+    }
+}
+
 impl Reader {
     /// The badges that can be read within a time. An unavailable shard ends the attempt, since pushes wait for it.
     pub async fn badges(
         &self,
         users: &[(UserId, UserNumber)],
         timeout: Duration,
-    ) -> BTreeMap<UserNumber, u64> {
+    ) -> BTreeMap<UserNumber, Badge> {
         let deadline = Instant::now() + timeout;
         let reads = (0..users.len()).map(|index| async move {
             let (user, number) = &users[index];
@@ -51,8 +70,8 @@ impl Reader {
         badges
     }
 
-    async fn badge(&self, user: &UserId, number: UserNumber) -> Result<u64, Refusal> {
-        let mut badge = 0;
+    async fn badge(&self, user: &UserId, number: UserNumber) -> Result<Badge, Refusal> {
+        let mut badge = Badge::default();
         let mut after = None;
         loop {
             let memberships = self.memberships(number, after).await?;
@@ -67,7 +86,10 @@ impl Reader {
                 tally.add_counts(channels.into_iter().zip(counts));
             }
             let rows = tally.rows(self.app_default, self.cluster.now_ms());
-            badge += rows.iter().map(|(_, row, level)| level.badge(row)).sum::<u64>();
+            let channels: u64 = rows.iter().map(|(_, row, level)| level.badge(row)).sum();
+            let threads = tally.thread_totals(self.app_default, self.cluster.now_ms());
+            badge.with_threads += channels + threads.badge;
+            badge.without_threads += channels;
             after = memberships.groups.last().map(|last| last.group.clone());
             if !memberships.more {
                 return Ok(badge);

@@ -176,21 +176,24 @@ impl Reader {
         selection: &Selection,
         default_all: &BTreeSet<ChannelNumber>,
     ) -> Result<Source, Refusal> {
-        let (mut audiences, mut names) = (Vec::new(), Vec::new());
+        let mut audiences = Vec::new();
+        let mut names = BTreeMap::<UserId, Vec<Subject>>::new();
         let mut named = BTreeMap::<UserNumber, Vec<Subject>>::new();
         for subject in selection.subjects() {
             match subject {
                 Subject::Ordinary => {}
-                Subject::Mention(Audience::User(user)) => names.push(user.clone()),
+                Subject::Mention(Audience::User(user)) | Subject::Follower(user) => {
+                    names.entry(user.clone()).or_default().push(subject.clone());
+                }
                 Subject::Mention(audience) => audiences.push(audience.clone()),
                 Subject::Target(number) => named.entry(*number).or_default().push(subject.clone()),
             }
         }
-        for (number, user) in self.numbers(names).await? {
+        for (number, user) in self.numbers(names.keys().cloned().collect()).await? {
             named
                 .entry(number)
                 .or_default()
-                .push(Subject::Mention(Audience::User(user)));
+                .extend(names.remove(&user).unwrap_or_default());
         }
         let mut channels = selection.channels().iter();
         Ok(match selection.kind() {

@@ -11,6 +11,7 @@ use throng_protocol::ids::{UserId, UserNumber};
 use throng_protocol::push::PAGE_USERS_MAX;
 use tokio::task::yield_now;
 
+use super::badge::Badge;
 use super::snapshot::{Listing, Snapshot};
 use super::{Deliveries, LoadedRound, Page, PageUsers, Reader, Source};
 use crate::cluster::refused;
@@ -215,7 +216,7 @@ fn badge_users(notified: &[NotifiedUser], providers: &[ProviderEntry]) -> Vec<(U
 fn deliver(
     composer: &mut Composer<'_>,
     notified: NotifiedUser,
-    badge: Option<u64>,
+    badge: Option<Badge>,
     providers: &[ProviderEntry],
     deliveries: &mut [Deliveries],
 ) {
@@ -237,9 +238,11 @@ fn deliver(
                 deliveries[index].pushes.push(Push {
                     target,
                     user: notified.user.clone(),
+                    badge: badge
+                        .filter(|_| providers[index].badges)
+                        .map(|badge| badge.on(&registration)),
                     registration,
                     registered_ms,
-                    badge: badge.filter(|_| providers[index].badges),
                     notification,
                 });
             }

@@ -27,6 +27,9 @@ impl Coverage {
         let mut broadcast = Vec::new();
         let mut excluded = Vec::new();
         excluded.extend((message.sender_number != UserNumber(0)).then(|| message.sender.clone()));
+        if kind != RoundKind::Named {
+            excluded.extend_from_slice(message.followers());
+        }
         for mention in &message.mentions {
             match &mention.audience {
                 Audience::User(_) if kind == RoundKind::Named => {}

@@ -9,6 +9,7 @@ use throng_protocol::device::Device;
 use throng_protocol::ids::UserId;
 
 use super::Ticket;
+use crate::decide::is_read;
 use crate::limits::TRACKED_AGE_MS_MAX;
 use crate::scheduler::ProviderId;
 use crate::text::withdrawal_text;
@@ -95,8 +96,11 @@ impl DeliveredPush {
             return CheckResult::Final;
         };
         let seq = self.message().position.seq;
-        let is_read = seq <= read_state.read.max(read_state.hidden_through)
-            || message.is_some_and(|message| (1..=read_state.read_index).contains(&message.index));
+        let is_in_channel = message.is_none_or(|message| !message.is_read_only_in_thread());
+        let is_read = (is_in_channel && seq <= read_state.hidden_through)
+            || message.map_or(seq <= read_state.read, |message| {
+                is_read(message, &self.user, read_state)
+            });
         let is_hidden = read_state.hidden.binary_search(&seq).is_ok();
         let is_removed = message.is_none_or(|message| message.excluded == Some(Exclusion::Removed));
         // Reading comes first: the user may have opened the notification, and a replacement would show it anew.

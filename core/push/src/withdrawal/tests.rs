@@ -1,7 +1,7 @@
 //! The table's bounds and schedule, and the rule for one notification.
 
 use futures_util::future::BoxFuture;
-use throng_protocol::cluster::push::{Candidate, Exclusion, ReadState, Recipient};
+use throng_protocol::cluster::push::{Candidate, Exclusion, ReadState, Recipient, ThreadAudience};
 use throng_protocol::device::Device;
 use throng_protocol::ids::{AppId, ChannelNumber, Seq, Ts, UserNumber};
 use throng_protocol::notify::UserSettings;
@@ -144,6 +144,7 @@ struct Case {
     is_recalled: bool,
     device: Device,
     seen: ReadState,
+    thread: Option<ThreadAudience>,
 }
 
 fn check(change: impl FnOnce(&mut Case)) -> CheckResult {
@@ -157,6 +158,7 @@ fn check(change: impl FnOnce(&mut Case)) -> CheckResult {
         is_recalled: false,
         device: push.registration.clone(),
         seen: ReadState::default(),
+        thread: None,
     };
     change(&mut case);
     let notification = Arc::make_mut(&mut push.notification);
@@ -186,8 +188,10 @@ fn check(change: impl FnOnce(&mut Case)) -> CheckResult {
         as_of: 0,
         targets: Vec::new(),
         excluded: case.is_recalled.then_some(Exclusion::Removed),
-        named_only: false,
+        named_only: case.thread.is_some(),
         attachment: None,
+        thread: case.thread.map(Box::new),
+        announced: None,
     };
     let recipient = Recipient {
         number: push.target.number,
@@ -223,6 +227,18 @@ fn each_way_of_reading_or_removing_withdraws_from_its_boundary_on() {
         hidden: vec![Seq(43)],
     };
     assert_eq!(check(|case| case.seen = before), CheckResult::Valid);
+}
+
+#[test]
+fn a_reply_is_withdrawn_when_its_thread_is_read_and_not_its_channel() {
+    let mut thread = ThreadAudience::default();
+    let channel_read = |case: &mut Case| (case.thread, case.seen.read) = (Some(thread.clone()), Seq(43));
+    assert_eq!(check(channel_read), CheckResult::Valid);
+    thread.readers.push(push(RoundKind::Named, 2, 1).user);
+    assert_eq!(
+        withdrawal(|case| case.thread = Some(thread)).withdrawal,
+        Some(Read)
+    );
 }
 
 #[test]

@@ -184,7 +184,9 @@ impl Worker {
         let reader = self.shared.reader(&self.shared.providers[id].app);
         let badges = reader.badges(&users, WITHDRAWAL_BADGES_TIMEOUT).await;
         for (_, push) in obsolete {
-            push.badge = badges.get(&push.target.number).copied();
+            push.badge = badges
+                .get(&push.target.number)
+                .map(|badge| badge.on(&push.registration));
         }
     }
 }

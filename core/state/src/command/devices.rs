@@ -43,6 +43,7 @@ pub struct Registration {
     /// The device's name.
     pub name: DeviceId,
     /// The registration, which the leader has validated.
+    #[serde(with = "throng_protocol::encoding::Device")]
     pub device: Device,
     /// The shard that records the owner of its push token; `None` exactly if it has no token.
     pub registry: Option<ShardId>,

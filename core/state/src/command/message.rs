@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::import::ImportRequest;
 use throng_protocol::cluster::sanctions::Note;
+use throng_protocol::cluster::threads::ThreadUpdate;
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, Seq, ShardId};
@@ -99,6 +100,9 @@ pub enum MessageCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
+    /// Follows, unfollows or reads a thread. Reply: `Done`.
+    #[doc(hidden)]
+    UpdateThread(ThreadCommand),
 }
 
 impl MessageCommand {
@@ -123,6 +127,9 @@ impl MessageCommand {
             Self::React(command) => command.spec(),
             Self::Files(command) => command.spec(),
             Self::Pin(pin) => Spec::group(ClusterVersion::V4, &pin.claims.app, &pin.claims.group),
+            Self::UpdateThread(update) => {
+                Spec::group(ClusterVersion::V5, &update.claims.app, &update.claims.group)
+            }
             Self::Import(import) => {
                 Spec::group(ClusterVersion::V4, &import.request.app, &import.request.group)
                     .priority(Priority::Low)
@@ -202,6 +209,9 @@ pub struct ChangeMessage {
     /// Locks or unlocks the extension keys that the app sets; `None` keeps their locks.
     #[serde(with = "Since::<5>")]
     pub lock: Option<bool>,
+    /// Whether an edit makes a message that was sent as silent notify.
+    #[serde(with = "Since::<5>")]
+    pub notify: bool,
 }
 
 /// A change of a message's pin.
@@ -217,6 +227,17 @@ pub struct PinCommand {
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
     pub pinned: bool,
+}
+
+/// A change of a member's state in a thread.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadCommand {
+    pub channel: ChannelNumber,
+    /// As in [`AppendMessage`].
+    #[serde(with = "encoding::GrantClaims")]
+    pub claims: GrantClaims,
+    pub update: ThreadUpdate,
 }
 
 /// A batch of imported messages.

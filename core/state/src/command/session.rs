@@ -137,4 +137,7 @@ pub struct UserRead {
     /// Locates the row in the user's inbox.
     #[serde(with = "Since::<3>")]
     pub inbox: InboxKey,
+    /// The head of the log at the time of the report.
+    #[serde(with = "Since::<5>")]
+    pub head: Seq,
 }

@@ -59,6 +59,12 @@ parsers! {
     pub fn exception_seq(EXCEPTION after u64, u64) -> Seq;
     /// The seq in a key of [`unread_mention`].
     pub fn mentioning_seq(UNREAD_MENTION after u64, &str) -> Seq;
+    /// The parts of a key of [`user_thread`].
+    pub(crate) fn user_thread_of(USER_THREAD) -> (ChannelNumber, UserId, Seq);
+    /// The root in a key of [`thread_user`] or [`reply`].
+    pub(crate) fn root_of(THREAD_USER | REPLY after u64) -> Seq;
+    /// The name in a key of [`thread_user`].
+    pub(crate) fn thread_user_name(THREAD_USER after u64, u64, [u8; 1], u64) -> UserId;
     /// The position of a key of [`journal`].
     pub(crate) fn journal_position(JOURNAL) -> JournalPosition;
     /// The log index of a key of [`deleted_channels`].

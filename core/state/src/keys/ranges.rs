@@ -1,6 +1,7 @@
 //! The key ranges that queries and purges scan. The purge queue stores ranges, so the bounds of a purged range are part of the format.
 
 use super::*;
+use crate::record::UserThreadRecord;
 
 /// A half-open range of keys.
 pub type Range = (Bytes, Bytes);
@@ -357,6 +358,37 @@ pub fn unread_mentions_after(channel: ChannelNumber, name: &str, after: Seq, las
         &unread_mention(channel, name, after),
         &unread_mention(channel, name, last),
     )
+}
+
+/// The key of a user's state in the index of a thread.
+pub(crate) fn thread_user_of(
+    channel: ChannelNumber,
+    root: Seq,
+    user: &UserId,
+    state: &UserThreadRecord,
+) -> Key {
+    let rank = match state.follows {
+        Some(true) => 1 + u8::from(state.is_participant),
+        _ => 0,
+    };
+    thread_user(channel, root, rank, state.index, user)
+}
+
+/// A thread's followers, or its other users.
+pub(crate) fn thread_users(channel: ChannelNumber, root: Seq, follows: bool) -> Range {
+    let ranks: [u8; 2] = if follows { [1, 3] } else { [0, 1] };
+    let [from, to] = ranks.map(|rank| key!(THREAD_USER, channel, root, rank));
+    range(&from, &to)
+}
+
+/// The users of the threads whose roots precede a seq.
+pub(crate) fn thread_users_before(channel: ChannelNumber, root: Seq) -> Range {
+    range(&key!(THREAD_USER, channel), &key!(THREAD_USER, channel, root))
+}
+
+/// The replies of a thread after a seq.
+pub(crate) fn replies_after(channel: ChannelNumber, root: Seq, after: Seq) -> Range {
+    range_after(&reply(channel, root, after), &reply(channel, root, Seq(u64::MAX)))
 }
 
 /// All keys that seal grants.

@@ -161,6 +161,13 @@ pub(super) fn entry(key: &[u8], value: &[u8], refs: &mut References) -> Read {
     Ok(())
 }
 
+pub(super) fn user_thread(key: &[u8], _: &[u8], refs: &mut References) -> Read {
+    if let Some((_, user, _)) = user_thread_of(key) {
+        refs.in_channel(key).add_name(user, None);
+    }
+    Ok(())
+}
+
 pub(super) fn mention(key: &[u8], value: &[u8], refs: &mut References) -> Read {
     let mention = MentionRecord::decode(key, value)?;
     refs.in_app(key)

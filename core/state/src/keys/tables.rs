@@ -249,6 +249,17 @@ tables! {
     /// A change whose inbox references are pending.
     JOURNAL = 0x58: pub fn journal(position: JournalPosition) -> JournalRecord,
         on Message, since V3, owner Channel(Explicit), users Secondary(NUMBER_ONLY);
+    /// A user's state in a thread. It is keyed by the name, because a mention has no number.
+    USER_THREAD = 0x59: pub(crate) fn user_thread(channel: ChannelNumber, user: &UserId, root: Seq) -> UserThreadRecord,
+        on Message, since V5, owner Channel(Scan), users Names(Scan, read::user_thread);
+    /// A copy of that state in the index of its thread: by last activity, the other users, the mentioned followers and the participants.
+    THREAD_USER = 0x5a: pub(super) fn thread_user(
+        channel: ChannelNumber, root: Seq, rank: u8, index: u64, user: &UserId
+    ) -> UserThreadRecord,
+        on Message, since V5, owner Channel(Scan), users Secondary(Explicit);
+    /// An entry of the index of mentions in threads. `under` is as in [`unread_mention`], and everybody is the role `everyone`.
+    THREAD_MENTION = 0x5b: pub(crate) fn thread_mention(channel: ChannelNumber, under: &str, seq: Seq) -> ThreadMentionRecord,
+        on Message, since V5, owner Channel(Scan), users Secondary(Explicit);
     /// The channels that a message shard deleted at a log index.
     DELETED_CHANNELS = 0x5c: pub fn deleted_channels(index: u64) -> DeletedChannelsRecord,
         on Message, since V3, owner Channel(TOMBSTONE), users Nobody;
@@ -440,7 +451,7 @@ tables! {
         on Message, since V4, owner Channel(Scan), users Nobody;
     /// A reply in the index of its thread.
     REPLY = 0xd7: pub(crate) fn reply(channel: ChannelNumber, root: Seq, seq: Seq) -> ReplyRecord,
-        on Message, since V4, owner Channel(Scan), users Nobody;
+        on Message, since V4, owner Channel(Scan), users Secondary(NUMBER_ONLY);
     /// A thread in the list of its channel, under its last published reply.
     THREAD = 0xd8: pub(crate) fn thread(channel: ChannelNumber, last: Seq) -> ThreadRecord,
         on Message, since V4, owner Channel(Scan), users Nobody;

@@ -10,7 +10,7 @@ use throng_protocol::model::{
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
 use super::admit::{AdmitOutcome, EntryRequest};
-use super::{ApplyContext, dedupe, files, mention, quote, thread};
+use super::{ApplyContext, dedupe, files, follow, mention, quote, thread};
 use crate::command::AppendMessage;
 use crate::effect::Effects;
 use crate::keys;
@@ -90,6 +90,7 @@ pub(super) fn append_as(
         qualities: stored_options,
         body: message.body.clone(),
     };
+    follow::add_reply(cx, &next, &entry, effects)?;
     let seq = next.write(cx, &request, entry, effects)?;
     init_change_state(message, seq, effects);
     Ok(Reply::Appended {

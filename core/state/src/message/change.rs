@@ -10,7 +10,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts, UserNumber};
 use throng_protocol::limits::{EXPANSION_KEYS_MAX, MESSAGE_CHANGES_MAX};
 use throng_protocol::model::{
-    Change, ClusterVersion, EntryKind, GrantClaims, Hole, Mentions, MessageOptions, Permissions,
+    Annotations, Change, ClusterVersion, EntryKind, GrantClaims, Hole, Mentions, MessageOptions, Permissions,
     StoredChange, StoredMentions, StoredOptions,
 };
 
@@ -19,8 +19,8 @@ use super::extension::Extensions;
 use super::sums::SumTree;
 use super::unread::RemovalBuffer;
 use super::{
-    ApplyContext, dedupe, files, mention, mention_history, publication, quote, report, thread,
-    unread_mentions, versions,
+    ApplyContext, dedupe, files, follow, mention, mention_history, publication, quote, report, thread,
+    thread_mentions, unread_mentions, versions,
 };
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
@@ -68,7 +68,7 @@ pub(super) fn change_with_original(
     let added_before = mention_history::mentions(target.seq, &edit.entry, &edit.change_state);
     let previous_hashes = update_indexes(cx, &next, message, &mut edit.entry, effects)?;
     let size = edit.entry.size();
-    let touched = edit.apply(message, next.head().next(), effects)?;
+    let touched = edit.apply(message, cx.index, next.head().next(), effects)?;
     next.resize(size, edit.entry.size());
     let epoch = next.log.epoch;
     let ts = next.ts;
@@ -149,7 +149,7 @@ fn duplicate_ack(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome 
 }
 
 /// Updates the mention records and the thread of the changed message. If an edit alters its mentions, returns the marks (hashes) of the
-/// previous ones, or only `ANY_USER` if either version mentions everyone. A message that does not count as unread has no marks.
+/// previous ones, or only `ANY_USER` if either version mentions everyone. A message whose mentions do not count has no marks.
 fn update_indexes(
     cx: &ApplyContext<'_>,
     next: &NextEntry,
@@ -183,6 +183,7 @@ fn update_indexes(
                 .as_deref()
                 .map(|options| options.said.mentions.clone());
             let mut hashes = unread_mentions::mention_hashes(entry);
+            let old = entry.clone();
             let mut sums = SumTree::of(cx.view, message.channel);
             if counts {
                 unread_mentions::delete(&mut sums, seq, entry, effects)?;
@@ -192,6 +193,10 @@ fn update_indexes(
                 unread_mentions::put(&mut sums, seq, entry, effects)?;
             }
             sums.store(effects);
+            if cx.level.follows_threads() {
+                follow::edit_reply(cx, next, seq, (&old, entry), effects)?;
+                hashes.extend(thread_mentions::hashes(&old));
+            }
             let after = entry.qualities.as_deref().map(|options| &options.said.mentions);
             if unread_mentions::mention_hashes(entry).contains(&ANY_USER) {
                 hashes = vec![ANY_USER];
@@ -404,17 +409,34 @@ impl<'a> ChangeTarget<'a> {
     }
 
     /// Applies the change, which becomes the entry `change_seq`, to the message. Returns the body of that entry.
-    fn apply(&mut self, message: &ChangeMessage, change_seq: Seq, effects: &mut Effects) -> Outcome<Bytes> {
+    fn apply(
+        &mut self,
+        message: &ChangeMessage,
+        index: u64,
+        change_seq: Seq,
+        effects: &mut Effects,
+    ) -> Outcome<Bytes> {
         let change = &message.change.said;
         match change {
             Change::Modify { body, .. } => {
                 // The push text described the old body.
                 self.entry.blank_push_text();
+                if message.notify
+                    && let Some(mut options) = self.entry.qualities.take_if(|options| options.silent)
+                {
+                    options.silent = false;
+                    self.entry.qualities = options.boxed();
+                    self.change_state.announced = change_seq;
+                }
                 self.put_body(body.clone(), effects);
             }
             Change::Recall | Change::Delete => {
                 if self.change_state.hole == Hole::None && effects.level().keeps_removed_mentions() {
                     self.change_state.removed_mentions = unread_mentions::list_mentions(&self.entry);
+                    if effects.level().follows_threads() {
+                        let marks = &mut self.change_state.removed_mentions.audiences;
+                        marks.extend(thread_mentions::hashes(&self.entry));
+                    }
                 }
                 if self.indexed && self.change_state.hole == Hole::None {
                     let mut removed = RemovalBuffer::of(self.view, self.channel);
@@ -426,6 +448,7 @@ impl<'a> ChangeTarget<'a> {
                     _ => Hole::Deleted,
                 };
                 self.release_attached(message, effects)?;
+                publication::remove(self.view, self.channel, self.seq, index, effects)?;
                 self.clear_content(hole, effects)?;
             }
             Change::Expand { set, remove } => {
@@ -444,7 +467,7 @@ impl<'a> ChangeTarget<'a> {
         Ok(Bytes::new())
     }
 
-    /// Removes the report, the annotations and the files of a message that is being removed. If the sender removes it, the report
+    /// Removes the report and the files of a message that is being removed. If the sender removes it, the report
     /// stays, with the files of its evidence.
     fn release_attached(&self, message: &ChangeMessage, effects: &mut Effects) -> Result<(), ApplyError> {
         let Self {
@@ -456,7 +479,6 @@ impl<'a> ChangeTarget<'a> {
         if !keeps_report {
             report::close(view, channel, seq, message.proposed_ms, effects)?;
         }
-        publication::purge(view, channel, seq, seq.next(), effects)?;
         if let Some(annotations) = &self.change_state.annotations
             && !(keeps_report && report::holds_files(view, channel, seq)?)
         {
@@ -480,7 +502,12 @@ impl<'a> ChangeTarget<'a> {
     /// Turns the message into a hole: removes its body, its extensions, and the options that a recalled or deleted message does not keep.
     fn clear_content(&mut self, hole: Hole, effects: &mut Effects) -> Result<(), ApplyError> {
         self.change_state.hole = hole;
-        self.change_state.annotations = None;
+        let old = self.change_state.annotations.take();
+        if let Some(old) = old.filter(|_| effects.level().follows_threads()) {
+            let mut summary = Annotations::default();
+            summary.replies = old.replies;
+            self.change_state.annotations = summary.boxed();
+        }
         if injected_bug!("recall_keeps_body") {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use throng_planted::injected_bug;
 use throng_protocol::cluster::{Entry, Page};
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, Ts, UserId, UserNumber};
 use throng_protocol::limits::{
     CHANGES_RANGE_MAX, EXPANSION_INLINE_BYTES_MAX, PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX,
 };
@@ -195,8 +195,16 @@ pub(crate) fn render(
 /// do not leak the real one.
 pub(super) fn redacted(seq: Seq, record: &EntryRecord) -> Entry {
     Entry {
+        counted: record.counted,
+        ..placeholder(seq, record.ts, Hole::Targeted)
+    }
+}
+
+/// A message without a sender and content.
+pub(crate) fn placeholder(seq: Seq, ts: Ts, hole: Hole) -> Entry {
+    Entry {
         seq,
-        ts: record.ts,
+        ts,
         kind: EntryKind::Message,
         sender_number: UserNumber(0),
         sender: UserId::new("-").expect("invariant: the constant name is valid"),
@@ -204,11 +212,11 @@ pub(super) fn redacted(seq: Seq, record: &EntryRecord) -> Entry {
         body: Bytes::new(),
         target: Seq(0),
         version: Seq(0),
-        hole: Hole::Targeted,
+        hole,
         expansion: Vec::new(),
         removed: Vec::new(),
         keys_elsewhere: false,
-        counted: record.counted,
+        counted: 0,
         qualities: None,
         annotations: None,
     }
@@ -220,6 +228,13 @@ fn fill_from_target(view: &dyn View, channel: ChannelNumber, entry: &mut Entry) 
     // Every change writes this record, and only retention removes it, together with the target.
     entry.hole = target.as_ref().map_or(Hole::Retention, |target| target.hole);
     let touched = std::mem::take(&mut entry.body);
+    // With a hole, every change of extensions looks like a publication, and so must carry a root's summary.
+    if entry.kind == EntryKind::Expand
+        && (entry.hole != Hole::None || Publication::decode(&touched).is_some())
+    {
+        entry.annotations = target.and_then(|target| target.annotations);
+        return Ok(());
+    }
     let Some(target) =
         target.filter(|target| target.hole == Hole::None || injected_bug!("recall_keeps_body"))
     else {
@@ -239,9 +254,6 @@ fn fill_from_target(view: &dyn View, channel: ChannelNumber, entry: &mut Entry) 
                     .get_or_insert_default()
                     .set_mentions(options.mentions());
             }
-        }
-        EntryKind::Expand if Publication::decode(&touched).is_some() => {
-            entry.annotations = target.annotations
         }
         EntryKind::Expand => {
             for name in TouchedKeys::decode(&keys::entry(channel, entry.seq), &touched)?.keys {

@@ -11,6 +11,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Position, Seq,
 use throng_protocol::model::{Change, EntryKind, GrantClaims, Hole, Permissions, StoredOptions};
 use throng_protocol::placement::Plane;
 
+use super::follow::{self, Thread};
 use super::{ApplyContext, change, files, reaction, report, unread};
 use crate::batch::Batch;
 use crate::command::ChangeMessage;
@@ -21,7 +22,7 @@ use crate::outbox::app_user;
 use crate::outcome::Outcome;
 use crate::record::{
     ChangeStateRecord, EntryRecord, FenceRecord, JournalRecord, LogRecord, MentionRecord, PendingPurge,
-    Record, ReportRecord, RewrittenRecord, TailRecord, read, read_present,
+    Record, ReportRecord, RewrittenRecord, TailRecord, UserThreadRecord, read, read_present,
 };
 use crate::tombstone::{TombstonedSubject, contains_user};
 use crate::view::View;
@@ -50,6 +51,11 @@ impl Scrub<'_> {
                     batch.run(|_, effects| self.fence(key, value, effects))
                 } else if let Some(index) = keys::mention_index(key) {
                     batch.run(|_, effects| self.mention(key, value, index, effects))
+                } else if let Some((channel, user, root)) = keys::user_thread_of(key) {
+                    let state = UserThreadRecord::decode(key, value)?;
+                    batch.run(|view, effects| {
+                        self.thread_user(view, Thread { channel, root }, &user, &state, effects)
+                    })
                 } else if let Some(position) = keys::report_position(key) {
                     let report = ReportRecord::decode(key, value)?;
                     batch.run(|view, effects| {
@@ -91,6 +97,26 @@ impl Scrub<'_> {
         if contains_user(self.subjects, fence.number) && fence.user != erased_user() {
             fence.user = erased_user();
             effects.put(key, &fence);
+        }
+        Ok(())
+    }
+
+    /// Removes an erased user from a thread. A state that is newer than the tombstone belongs to the next user of the name.
+    fn thread_user(
+        &self,
+        view: &dyn View,
+        thread: Thread,
+        user: &UserId,
+        state: &UserThreadRecord,
+        effects: &mut Effects,
+    ) -> Outcome<()> {
+        for TombstonedSubject { subject, tombstone } in self.subjects {
+            if subject.user == *user && state.index < tombstone.index {
+                let log = read::<LogRecord>(view, &keys::log(thread.channel))?;
+                if app_of(view, thread.channel, log.as_ref())?.as_ref() == Some(&subject.app) {
+                    thread.remove_user(user, state, effects);
+                }
+            }
         }
         Ok(())
     }
@@ -155,7 +181,9 @@ impl Scrub<'_> {
                 let mentioned_at_index = mentions_index(view, channel, seq, entry)?;
                 for item in self.subjects.iter().filter(|item| item.subject.app == app) {
                     if anonymize(stored_options, item, mentioned_at_index) {
-                        effects.delete(keys::unread_mention(channel, item.subject.user.as_str(), seq));
+                        let user = &item.subject.user;
+                        effects.delete(keys::unread_mention(channel, user.as_str(), seq));
+                        follow::erase_mention(view, Thread { channel, root: seq }, user, effects)?;
                     }
                 }
             }
@@ -277,6 +305,7 @@ impl AppDeletion<'_> {
             change: change.into(),
             note: None,
             lock: None,
+            notify: false,
         };
         let cx = ApplyContext {
             view,

@@ -212,7 +212,7 @@ impl ImportItem<'_> {
                 .map_err(|exit| self.attribute("pinned_ms", exit))?;
         }
         if let Some(root) = message.thread {
-            effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord { inbox: None });
+            effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord::default());
         }
         // Each total gets a revision and a generation, as if by one reactor. Removals and erasures subtract only recorded reactors.
         let counts = message.reactions.iter().cloned().zip(1..);

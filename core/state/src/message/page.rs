@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use throng_planted::injected_bug;
 use throng_protocol::block::Block;
 use throng_protocol::cluster::{Anchor, Direction, Entry, EntryRange, Page, PageState};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserNumber};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
+use throng_protocol::model::EntryKind;
 
 use super::changes::{change_states_in, redacted, render, seq_of};
 use super::search::partition_point;
@@ -42,6 +44,16 @@ pub(crate) fn page(
     channel: ChannelNumber,
     query: &PageQuery,
 ) -> Result<Option<Page>, ApplyError> {
+    page_with(view, channel, query, false)
+}
+
+/// [`page`]. If it `is_compact`, an edit has no body if a later one has superseded it, or if its message is in the page.
+pub(crate) fn page_with(
+    view: &dyn View,
+    channel: ChannelNumber,
+    query: &PageQuery,
+    is_compact: bool,
+) -> Result<Option<Page>, ApplyError> {
     let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
         return Ok(None);
     };
@@ -52,6 +64,7 @@ pub(crate) fn page(
     let budget = Budget {
         entries: query.limit.min(PAGE_ENTRIES_MAX) as usize,
         bytes: query.bytes_target,
+        is_compact,
     };
     let entries = collect(view, channel, from, to, query, budget)?;
     let prev = match (entries.first(), direction) {
@@ -207,6 +220,8 @@ pub(crate) fn prev_seq(seq: Seq) -> Seq {
 struct Budget {
     entries: usize,
     bytes: usize,
+    /// Whether the bodies of edits that a reader does not need are left out.
+    is_compact: bool,
 }
 
 /// Reads entries `from..to` from one end until the budget is used up; ascending.
@@ -242,13 +257,18 @@ fn collect(
                 .collect();
         for (seq, (key, value)) in seqs.into_iter().zip(found) {
             let record = EntryRecord::decode(&key, &value)?;
-            let entry = if record.is_readable_by(query.reader) {
+            let mut entry = if record.is_readable_by(query.reader) {
                 render(view, channel, seq, record, change_states.get(&seq))?
             } else {
                 redacted(seq, &record)
             };
-            bytes += entry.size();
-            if bytes > budget.bytes && !entries.is_empty() {
+            let freed = match budget.is_compact {
+                true => drop_repeated_bodies(&mut entry, &mut entries),
+                false => 0,
+            };
+            bytes = bytes + entry.size() - freed;
+            // A message whose edits have just lost their bodies must be in the page.
+            if bytes > budget.bytes && !entries.is_empty() && freed == 0 {
                 break 'full;
             }
             match direction {
@@ -262,4 +282,21 @@ fn collect(
         entries.reverse();
     }
     Ok(entries)
+}
+
+/// Drops the bodies of edits that a page repeats once it has `entry` too. Returns the bytes by which the other `entries` have shrunk.
+fn drop_repeated_bodies(entry: &mut Entry, entries: &mut [Entry]) -> usize {
+    if entry.kind == EntryKind::Modify {
+        let edited_ms = entry
+            .annotations
+            .as_ref()
+            .map_or(0, |annotations| annotations.edited_ms);
+        if edited_ms > entry.ts.millis() || entries.iter().any(|other| other.seq == entry.target) {
+            entry.body = Bytes::new();
+        }
+        return 0;
+    }
+    let is_edit = |other: &&mut Entry| other.kind == EntryKind::Modify && other.target == entry.seq;
+    let edits = entries.iter_mut().filter(is_edit);
+    edits.map(|edit| std::mem::take(&mut edit.body).len()).sum()
 }

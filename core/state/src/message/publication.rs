@@ -94,6 +94,38 @@ impl AnnotationsRecord {
     }
 }
 
+/// Drops the live annotations of a message that is recalled or deleted. From cluster version 5 on, a root keeps those of its thread.
+pub(super) fn remove(
+    view: &dyn View,
+    channel: ChannelNumber,
+    seq: Seq,
+    index: u64,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    let live = read::<AnnotationsRecord>(view, &keys::annotations(channel, seq))?;
+    let is_root = |live: &AnnotationsRecord| live.replies > 0 || live.listed != Seq(0);
+    let Some(live) = live.filter(|live| is_root(live) && effects.level().follows_threads()) else {
+        return purge(view, channel, seq, seq.next(), effects);
+    };
+    if live.pinned_ms > 0 {
+        effects.delete(keys::pin(channel, seq));
+    }
+    if live.revision > 0 {
+        reaction::purge_reactors(channel, seq, seq.next(), effects);
+    }
+    let mut thread = AnnotationsRecord {
+        unpublished: live.unpublished,
+        published_ms: live.published_ms,
+        replies: live.replies,
+        listed: live.listed,
+        ..AnnotationsRecord::default()
+    };
+    // An edge strips all annotations from its copies of a removed message, so its subscribers need the summary again.
+    thread.enqueue(channel, seq, index, effects);
+    effects.put(keys::annotations(channel, seq), &thread);
+    Ok(())
+}
+
 /// Drops the live annotations of the messages `from..to`, at most those of one retention pass, with their marks and index entries.
 pub(super) fn purge(
     view: &dyn View,
@@ -113,7 +145,7 @@ pub(super) fn purge(
         if let Some(index) = live.unpublished {
             effects.delete(keys::unpublished(channel, index, seq));
         }
-        if live.listed != Seq(0) {
+        if live.listed != Seq(0) && !effects.level().follows_threads() {
             effects.delete(keys::thread(channel, live.listed));
         }
         if live.pinned_ms > 0 {

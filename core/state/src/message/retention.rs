@@ -16,12 +16,15 @@ use bytes::Bytes;
 use throng_planted::injected_bug;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, Ts};
-use throng_protocol::model::{Retention, StoredOptions};
+use throng_protocol::model::{ClusterVersion, Retention, StoredOptions};
 
 use super::ApplyContext;
 use super::shard_clock::KeyTime;
 use super::unread::{RemovalBuffer, corrections};
-use super::{dedupe, files, mention, publication, report, thread, unquote, unread_mentions, versions};
+use super::{
+    dedupe, files, follow, mention, publication, report, thread, thread_mentions, unquote, unread_mentions,
+    versions,
+};
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::limits::{
@@ -152,6 +155,12 @@ impl<'a> Log<'a> {
         if self.record.retention == Retention::FOREVER {
             return Ok(!self.has_tombstones());
         }
+        // A thread may have had more users than one pass removes.
+        let mut dry_run = Effects::at(ClusterVersion::V5);
+        follow::expire(self.view, self.channel, self.tail.oldest, &mut dry_run)?;
+        if !dry_run.into_changes().is_empty() {
+            return Ok(true);
+        }
         if self.tail.oldest > self.tail.head {
             return Ok(false);
         }
@@ -232,6 +241,9 @@ impl<'a> Log<'a> {
             }
             if effects.level().counts_unread() {
                 side_records += corrections(&entry).len() + unread_mentions::mentioned(&entry).len();
+                if effects.level().follows_threads() {
+                    side_records += thread_mentions::names(&entry).len();
+                }
                 if side_records > RETENTION_RECORDS_MAX && !removable.is_empty() {
                     break;
                 }
@@ -276,6 +288,7 @@ impl<'a> Log<'a> {
         versions::purge(self.channel, self.tail.oldest, until, effects);
         report::expire(self.view, self.channel, self.tail.oldest, until, effects)?;
         publication::purge(self.view, self.channel, self.tail.oldest, until, effects)?;
+        thread::expire(self.view, self.channel, self.tail.oldest, until, effects)?;
         debug_assert!(
             (self.tail.oldest..=seq).contains(&until),
             "the oldest entry only advances, over entries that the policy removes"

@@ -1,7 +1,7 @@
 //! Threads: a secondary index of a channel's replies by their root.
 //!
 //! A reply is an ordinary message with an index record. It changes its root's live count, and a [publication](super::publication) then
-//! updates the summary and the list of threads. A root is older than its replies, so retention never changes a summary.
+//! updates the summary and the list of threads. A root is older than its replies, so retention never changes a published summary.
 
 use throng_planted::injected_bug;
 use throng_protocol::cluster::erased_user;
@@ -12,13 +12,15 @@ use throng_protocol::model::{
 };
 
 use super::admit::NextEntry;
-use super::{ApplyContext, publication, target};
+use super::{ApplyContext, follow, publication, target, thread_mentions};
 use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::keys;
-use crate::limits::REPLY_MENTIONS_MAX;
+use crate::limits::{REPLY_MENTIONS_MAX, RETENTION_ENTRIES_MAX};
 use crate::outcome::{EarlyExit, Outcome};
-use crate::record::{AnnotationsRecord, EntryRecord, EntryStamp, LogRecord, Record as _, ReplyRecord, read};
+use crate::record::{
+    AnnotationsRecord, CountedReply, EntryRecord, EntryStamp, LogRecord, Record as _, ReplyRecord, read,
+};
 use crate::tombstone::{is_erased, redact_erased};
 use crate::view::View;
 
@@ -93,7 +95,10 @@ pub(super) fn add(
     };
     let mut users = routed_users(&options.mentions());
     for (number, (user, inbox)) in recipients(cx.view, channel, root.seq)? {
-        if number != claims.number && users.iter().all(|(named, _)| *named != user) {
+        if number != claims.number
+            && users.iter().all(|(named, _)| *named != user)
+            && !follow::has_unfollowed(cx.view, &next.log, root.seq, &user)?
+        {
             let blocked = resolved
                 .blockers
                 .contains(&number)
@@ -110,7 +115,14 @@ pub(super) fn add(
     options.replying.last_in_channel = publication::last_in_channel(cx.view, channel, next.head())?;
     let seq = next.head().next();
     let inbox = inbox_of(claims.number);
-    effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord { inbox });
+    let counted = cx.level.follows_threads().then_some(CountedReply {
+        sender: claims.number,
+        is_thread_only: options.said.uncounted,
+    });
+    effects.put(
+        keys::reply(channel, root.seq, seq),
+        &ReplyRecord { inbox, counted },
+    );
     let mut live: AnnotationsRecord =
         read(cx.view, &keys::annotations(channel, root.seq))?.unwrap_or_default();
     live.replies += 1;
@@ -127,7 +139,7 @@ pub(super) fn remove(
     entry: &EntryRecord,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
-    // A deletion may follow a recall, and a root that is gone has no live record.
+    // A deletion may follow a recall, and a root that has expired has no live record.
     if let Some(root) = unindex(channel, seq, entry, effects)
         && cx.view.get(&keys::reply(channel, root, seq))?.is_some()
         && let Some(mut live) = read::<AnnotationsRecord>(cx.view, &keys::annotations(channel, root))?
@@ -140,7 +152,7 @@ pub(super) fn remove(
     Ok(())
 }
 
-/// Deletes the index record of an entry, if it is a reply, and returns its root.
+/// Deletes the index records of an entry, if it is a reply, and returns its root.
 pub(super) fn unindex(
     channel: ChannelNumber,
     seq: Seq,
@@ -149,11 +161,32 @@ pub(super) fn unindex(
 ) -> Option<Seq> {
     let root = entry.qualities.as_deref()?.thread?.seq;
     effects.delete(keys::reply(channel, root, seq));
+    thread_mentions::delete(channel, seq, entry, effects);
     Some(root)
 }
 
+/// Unlists the threads whose last replies are among the expired entries `from..to`, and removes users of the threads that are gone.
+pub(super) fn expire(
+    view: &dyn View,
+    channel: ChannelNumber,
+    from: Seq,
+    to: Seq,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    if !effects.level().follows_threads() {
+        return Ok(());
+    }
+    let [low, high] = [from, to].map(|seq| keys::thread(channel, seq));
+    if from < to {
+        for (key, _) in view.scan(&low, &high, RETENTION_ENTRIES_MAX as usize)? {
+            effects.delete(key);
+        }
+    }
+    follow::expire(view, channel, to, effects)
+}
+
 /// The current summary of a root, which has `count` replies.
-pub(super) fn summary(
+pub(crate) fn summary(
     view: &dyn View,
     channel: ChannelNumber,
     root: Seq,
@@ -168,7 +201,7 @@ pub(super) fn summary(
     Ok(ThreadSummary::default())
 }
 
-fn last_reply(
+pub(crate) fn last_reply(
     view: &dyn View,
     channel: ChannelNumber,
     root: Seq,

@@ -1,5 +1,8 @@
 //! Queries of channel activity and of losses of access since a Raft log index, for list updates.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
 use throng_planted::injected_bug;
 use throng_protocol::cluster::{
     AccessLoss, AccessLosses, ChannelUpdate, LossScope, MentionHashes, UpdateEntry, UpdateTarget,
@@ -10,10 +13,11 @@ use throng_protocol::model::{EntryKind, FenceKind, Hole};
 use super::unread::last_entry;
 use crate::error::ApplyError;
 use crate::keys;
-use crate::limits::{CHANGES_SCAN_MAX, FENCES_PER_SCAN};
+use crate::limits::{CHANGES_SCAN_MAX, FENCES_PER_SCAN, UPDATE_FOLLOWERS_MAX};
 use crate::message::fence::bounds;
+use crate::message::follow::{self, Thread};
 use crate::message::publication::Publication;
-use crate::message::{fence_order, unread, unread_mentions};
+use crate::message::{fence_order, thread_mentions, unread, unread_mentions};
 use crate::record::{
     ANY_USER, ChangeStateRecord, EntryRecord, LogRecord, TailRecord, UpgradedRecord, read, read_present,
 };
@@ -43,7 +47,7 @@ pub fn channel_update(
     };
     let tail: TailRecord = read_present(view, &keys::tail(channel))?;
     let end = range.through.map_or(tail.head, |through| through.min(tail.head));
-    let mut update = ChannelUpdate::empty(log.info.channel, channel, log.epoch, end);
+    let mut update = ChannelUpdate::empty(log.info.channel.clone(), channel, log.epoch, end);
     update.private = log.private > 0 && !injected_bug!("live_list_names_private");
     update.oldest = tail.oldest;
     let mut entries = Vec::new();
@@ -72,6 +76,7 @@ pub fn channel_update(
     {
         update.from = pointers.last_entry;
     }
+    update.threads = thread_users(view, &log, &entries)?;
     let mut builder = Builder {
         view,
         tail,
@@ -87,6 +92,65 @@ pub fn channel_update(
         update.last = Some(last_entry(view, channel, seq, entry)?.into());
     }
     Ok(Some(update))
+}
+
+/// The marks of the users whose threads some entries may change: the followers, and those whom a reply mentions or mentioned.
+fn thread_users(
+    view: &dyn View,
+    log: &LogRecord,
+    entries: &[(Seq, EntryRecord)],
+) -> Result<BTreeSet<u64>, ApplyError> {
+    let channel = log.info.number;
+    let mut marks = BTreeSet::new();
+    let mut roots = BTreeSet::new();
+    for (seq, entry) in entries {
+        let reply = match entry.kind {
+            EntryKind::Message => Cow::Borrowed(entry),
+            EntryKind::Modify | EntryKind::Recall | EntryKind::Delete => {
+                let Some(target) = read(view, &keys::entry(channel, entry.target))? else {
+                    continue;
+                };
+                Cow::Owned(target)
+            }
+            _ => continue,
+        };
+        let Some(thread) = follow::thread_of(log, &reply) else {
+            continue;
+        };
+        if entry.kind != EntryKind::Message {
+            let state: ChangeStateRecord =
+                read(view, &keys::change_state(channel, entry.target))?.unwrap_or_default();
+            if entry.kind == EntryKind::Modify && state.mentions != *seq {
+                continue;
+            }
+            if reply.is_thread_only() {
+                marks.extend(
+                    state
+                        .removed_mentions
+                        .hashes()
+                        .chain(state.mentioned_before.iter().copied()),
+                );
+            }
+        }
+        marks.extend(thread_mentions::hashes(&reply));
+        roots.insert(thread.root);
+    }
+    let mut scanned = 0;
+    for root in roots {
+        if scanned >= UPDATE_FOLLOWERS_MAX {
+            marks.insert(ANY_USER);
+            break;
+        }
+        let followers = Thread { channel, root }.users(view, true)?;
+        scanned += followers.len();
+        marks.extend(
+            followers
+                .iter()
+                .map(|(user, _)| UpdateTarget::Named(user.as_str()).hash_users()),
+        );
+        marks.extend(follow::is_direct(log).then_some(ANY_USER));
+    }
+    Ok(marks)
 }
 
 /// Builds an update from entries in log order.

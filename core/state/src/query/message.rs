@@ -53,6 +53,15 @@ pub fn page(view: &dyn View, channel: ChannelNumber, query: &PageQuery) -> Resul
     pages::page(view, channel, query)
 }
 
+/// Like [`page`], but an edit has no body if a later one has superseded it, or if its message is in the page.
+pub fn compact_page(
+    view: &dyn View,
+    channel: ChannelNumber,
+    query: &PageQuery,
+) -> Result<Option<Page>, ApplyError> {
+    pages::page_with(view, channel, query, true)
+}
+
 /// The range of a page, with the versions of its blocks and of the additional blocks in `extra_blocks`; `None` if the log is not on this
 /// shard.
 pub fn page_range(

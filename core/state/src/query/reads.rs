@@ -46,6 +46,7 @@ pub fn channel_read(
             generation: record.generation,
         }),
         all: is_all,
+        head_when_read: record.map_or(Seq(0), |record| record.head),
         kept: ChannelPrefs {
             pinned: settings.pinned,
             hidden: settings.hidden,

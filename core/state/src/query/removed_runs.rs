@@ -1,4 +1,4 @@
-//! Runs of entries that show no message: changes, and recalled or deleted messages. A view skips them.
+//! Runs of entries that show no message: changes, and recalled or deleted messages without replies. A view skips them.
 //!
 //! No such entry ever gets content again, so a run that was found once stays valid.
 
@@ -9,7 +9,7 @@ use throng_protocol::model::{EntryKind, Hole};
 use crate::error::ApplyError;
 use crate::keys;
 use crate::limits::{ERASURE_SCAN_BYTES_MAX, PLACEHOLDER_DISTANCE_MAX, REMOVED_RUN_SCAN_MAX};
-use crate::record::{ChangeStateRecord, EntryRecord, LogRecord, TailRecord, read};
+use crate::record::{AnnotationsRecord, ChangeStateRecord, EntryRecord, LogRecord, TailRecord, read};
 use crate::view::View;
 
 /// A channel's log, if it is on this shard.
@@ -83,6 +83,11 @@ impl RunSearch {
 
     fn is_removed(&self, view: &dyn View, seq: Seq) -> Result<bool, ApplyError> {
         let change_state = read::<ChangeStateRecord>(view, &keys::change_state(self.channel, seq))?;
-        Ok(change_state.is_some_and(|change_state| change_state.hole != Hole::None))
+        if change_state.is_none_or(|change_state| change_state.hole == Hole::None) {
+            return Ok(false);
+        }
+        // The placeholder of a root leads to its replies.
+        let live = read::<AnnotationsRecord>(view, &keys::annotations(self.channel, seq))?;
+        Ok(live.is_none_or(|live| live.replies == 0))
     }
 }

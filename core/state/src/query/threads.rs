@@ -1,22 +1,22 @@
 //! Queries of threads and pins.
 
-use throng_protocol::cluster::Direction;
 use throng_protocol::cluster::threads::IndexedPage;
+use throng_protocol::cluster::{Direction, Entry};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
 use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
-use throng_protocol::model::{ClusterVersion, MessageIndex};
+use throng_protocol::model::{Annotations, ClusterVersion, Hole, MessageIndex};
 
-use crate::command::PinCommand;
+use crate::command::{PinCommand, ThreadCommand};
 use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::keys;
-use crate::limits::PINS_PAGE_BYTES_MAX;
+use crate::limits::{PINS_PAGE_BYTES_MAX, UNREAD_REPLIES_MAX};
 use crate::message::page::prev_seq;
-use crate::message::{changes, pin, publication, thread};
+use crate::message::{changes, follow, pin, publication, thread};
 use crate::outcome::{EarlyExit, Outcome, Verdict, verdict};
 use crate::record::{
-    ChangeStateRecord, EntryRecord, LogRecord, Record as _, ThreadRecord, read, read_present,
+    ChangeStateRecord, EntryRecord, EntryStamp, LogRecord, Record as _, ThreadRecord, read, read_present,
 };
 use crate::view::View;
 
@@ -67,8 +67,9 @@ fn indexed_page(view: &dyn View, channel: ChannelNumber, query: &IndexQuery) -> 
         (Direction::Before, 0) => view.scan_back(&key(0), &key(u64::MAX), limit + 1),
         (Direction::Before, anchor) => view.scan_back(&key(0), &key(anchor), limit + 1),
     }?;
+    let oldest = page.oldest;
     let entries = &mut page.entries;
-    let mut bytes = 0;
+    let (mut bytes, mut omitted) = (0, 0);
     let mut last = Seq(0);
     for (key, value) in found.iter().take(limit) {
         let keyed_by = Seq(keys::last_number(key).unwrap_or_default());
@@ -76,9 +77,23 @@ fn indexed_page(view: &dyn View, channel: ChannelNumber, query: &IndexQuery) -> 
             MessageIndex::Threads => ThreadRecord::decode(key, value)?.root,
             MessageIndex::Replies(_) | MessageIndex::Pins => keyed_by,
         };
-        let change_state = read::<ChangeStateRecord>(view, &keys::change_state(channel, seq))?;
-        let record = read_present(view, &keys::entry(channel, seq))?;
-        let entry = changes::render(view, channel, seq, record, change_state.as_ref())?;
+        let entry = if seq < oldest {
+            expired_root(view, channel, seq)?
+        } else {
+            let change_state = read::<ChangeStateRecord>(view, &keys::change_state(channel, seq))?;
+            let record = read_present(view, &keys::entry(channel, seq))?;
+            Some(changes::render(
+                view,
+                channel,
+                seq,
+                record,
+                change_state.as_ref(),
+            )?)
+        };
+        let Some(entry) = entry else {
+            (last, omitted) = (keyed_by, omitted + 1);
+            continue;
+        };
         bytes += entry.size() + PADDING * entry.expansion.len();
         if bytes > bytes_max && !entries.is_empty() {
             break;
@@ -86,10 +101,27 @@ fn indexed_page(view: &dyn View, channel: ChannelNumber, query: &IndexQuery) -> 
         entries.push(entry);
         last = keyed_by;
     }
-    let has_more = entries.len() < found.len();
+    let has_more = entries.len() + omitted < found.len();
     let next = if has_more { last } else { Seq(0) };
     entries.sort_unstable_by_key(|entry| entry.seq);
     Ok(IndexedPage { page, next })
+}
+
+/// The placeholder of a root that retention has removed, with the current summary; `None` if its replies are gone too.
+fn expired_root(view: &dyn View, channel: ChannelNumber, root: Seq) -> Outcome<Option<Entry>> {
+    let (from, to) = keys::replies_after(channel, root, Seq(0));
+    let replies = view.scan(&from, &to, UNREAD_REPLIES_MAX)?;
+    let Some(first) = replies.first().and_then(|(key, _)| keys::last_number(key)) else {
+        return Ok(None);
+    };
+    let mut annotations = Annotations::default();
+    annotations.replies = thread::summary(view, channel, root, replies.len() as u64)?;
+    // The root's own time is gone, so that of its oldest remaining reply stands in.
+    let ts = EntryStamp::read(view, &keys::entry(channel, Seq(first)))?.ts;
+    Ok(Some(Entry {
+        annotations: annotations.boxed(),
+        ..changes::placeholder(root, ts, Hole::Retention)
+    }))
 }
 
 /// Moves the anchor of a backward page to the first of the publications and thread-only replies that directly precede it.
@@ -120,4 +152,14 @@ pub fn added_mentions(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Resu
 /// A dry run of a command: whether it has an effect, or its refusal.
 pub fn forecast_pin(view: &dyn View, command: &PinCommand) -> Result<Verdict<bool>, ApplyError> {
     verdict(pin::pin(view, 0, command, &mut Effects::at(ClusterVersion::V4)))
+}
+
+/// Like [`forecast_pin`], for a change of a user's state in a thread.
+pub fn forecast_thread_update(view: &dyn View, command: &ThreadCommand) -> Result<Verdict<bool>, ApplyError> {
+    verdict(follow::update(
+        view,
+        0,
+        command,
+        &mut Effects::at(ClusterVersion::V5),
+    ))
 }

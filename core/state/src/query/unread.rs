@@ -1,13 +1,14 @@
 //! Queries of unread counts.
 
 use throng_planted::injected_bug;
+use throng_protocol::cluster::threads::ThreadUnread;
 use throng_protocol::cluster::{ChannelUnread, LastEntry, UnreadQuery};
 use throng_protocol::ids::{ChannelNumber, Seq, Ts, UserNumber};
 use throng_protocol::limits::LIST_BODY_BYTES_MAX;
 use throng_protocol::model::{GrantClaims, Hole};
 
+use super::followed_threads::{ThreadReader, has_threads};
 use crate::error::ApplyError;
-use crate::keys;
 use crate::limits::LEADER_SKEW_MS;
 use crate::message::last::last_message;
 use crate::message::page::prev_seq;
@@ -18,6 +19,7 @@ use crate::record::{
     ChangeStateRecord, EntryRecord, EntryStamp, LogRecord, TailRecord, UpgradedRecord, read, read_present,
 };
 use crate::view::View;
+use crate::{cluster_version, keys};
 
 /// Whether a channel has changed after the log index `since`. Also `true` if its log is not on this shard.
 pub fn has_changed(view: &dyn View, channel: ChannelNumber, since: u64) -> Result<bool, ApplyError> {
@@ -83,12 +85,47 @@ pub fn unread(
         count,
         mentions,
         named,
+        threads: threads(view, (&log, &tail), query, claims, now_ms)?,
         last: if query.last {
             last(view, channel, &tail, claims.number, hidden_last)?
         } else {
             None
         },
     }))
+}
+
+/// The user's threads in a channel, if the query requests them.
+fn threads(
+    view: &dyn View,
+    (log, tail): (&LogRecord, &TailRecord),
+    query: &UnreadQuery,
+    claims: &GrantClaims,
+    now_ms: u64,
+) -> Result<Vec<ThreadUnread>, ApplyError> {
+    let channel = query.channel;
+    if !query.threads || !has_threads(view, channel)? || !cluster_version::read(view)?.follows_threads() {
+        return Ok(Vec::new());
+    }
+    let all_read = seq_at_index(view, channel, tail, Seq(0), query.threads_all)?;
+    let has_position = query.position.is_some_and(|position| position.epoch == log.epoch);
+    let reader = ThreadReader {
+        view,
+        log,
+        claims,
+        floor: access_start(
+            view,
+            channel,
+            tail,
+            all_read,
+            plausible_ms(query.since_ms, now_ms),
+        )?,
+        head_when_read: if has_position {
+            query.head_when_read
+        } else {
+            Seq(0)
+        },
+    };
+    reader.threads()
 }
 
 /// The start of the user's access; 0 if it is so far in the future that its clock was wrong.

@@ -70,13 +70,49 @@ pub struct ReactionReference {
 
 /// Message: a reply that is neither recalled nor deleted. It outlives its root.
 #[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplyRecord {
     /// The sender's session shard. The next reply mentions the sender, and may have been proposed before this one was applied.
     pub inbox: Option<ShardId>,
+    /// `None` if it never counts as unread in its thread, because it was imported or sent below cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub counted: Option<CountedReply>,
 }
 
-/// Message: a thread in the list of its channel.
+/// The fields of a reply that decide for whom it counts as unread.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedReply {
+    pub sender: UserNumber,
+    pub is_thread_only: bool,
+}
+
+/// Message: a user's state in a thread.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserThreadRecord {
+    /// `None` if the user has only read it, and `Some(false)` after an unfollow.
+    pub follows: Option<bool>,
+    /// The head of the log when `follows` last changed.
+    pub since: Seq,
+    /// Whether the user has taken part, instead of only being mentioned. Anybody can mention any name, so those users rank lower.
+    pub is_participant: bool,
+    /// The user has read the replies up to here.
+    pub read: Seq,
+    /// The log index of the user's last activity in the thread, which locates the copy in the thread's index.
+    pub index: u64,
+}
+
+/// Message: a thread-only reply's mention of one user, role or user group.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadMentionRecord {
+    pub root: Seq,
+    /// The group version as of which the mention applies.
+    pub as_of: u64,
+}
+
+/// Message: a thread in the list of its channel. From cluster version 5 on, it outlives its root.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThreadRecord {

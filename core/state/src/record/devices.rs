@@ -8,6 +8,7 @@ use super::*;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceRecord {
     /// The registration.
+    #[serde(with = "throng_protocol::encoding::Device")]
     pub device: Device,
     /// The time of the last stored registration, Unix milliseconds.
     pub seen_ms: u64,

@@ -145,7 +145,7 @@ pub struct ChangeStateRecord {
     /// The mentions that edits have removed, as marks, each with the entry that first added it. Restoring one does not notify again.
     #[serde(with = "Since::<4>")]
     pub former_mentions: Vec<(u64, Seq)>,
-    /// The annotations as of `version`; `None` if they are empty, and for a hole.
+    /// The annotations as of `version`; `None` if they are empty. A hole keeps only the summary of its replies.
     #[serde(with = "Since::<4, Option<Box<encoding::Annotations>>>")]
     pub annotations: Option<Box<Annotations>>,
     /// The number of edits by members since cluster version 5.
@@ -154,6 +154,9 @@ pub struct ChangeStateRecord {
     /// The same for changes of extensions. It is separate, so that other members cannot use up the sender's edits.
     #[serde(with = "Since::<5>")]
     pub extension_changes: u16,
+    /// The edit that has made the message notify, after it was sent as silent; 0 for none.
+    #[serde(with = "Since::<5>")]
+    pub announced: Seq,
 }
 
 /// The mark that matches every user. Other marks are hashes of a mentioned user, role or user group.
@@ -270,6 +273,7 @@ impl Default for ChangeStateRecord {
             annotations: None,
             edits: 0,
             extension_changes: 0,
+            announced: Seq(0),
         }
     }
 }

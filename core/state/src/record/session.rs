@@ -42,6 +42,9 @@ pub struct ReadRecord {
     pub back: u64,
     /// The log index of this record's last change.
     pub changed: u64,
+    /// The head of the log at the last report. Earlier replies in threads have left the badge of apps that show no threads.
+    #[serde(with = "Since::<5>")]
+    pub head: Seq,
 }
 
 /// Session: a user's "mark all as read" positions.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use throng_planted::injected_bug;
 use throng_protocol::cluster::ReadUpTo;
-use throng_protocol::ids::{ShardId, UserRef};
+use throng_protocol::ids::{Seq, ShardId, UserRef};
 
 use crate::command::UserRead;
 use crate::effect::Effects;
@@ -29,7 +29,11 @@ pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mu
             Some(stored) => Some(*stored),
             None => read_record::<ReadRecord>(view, &key)?,
         };
-        let updated = read.apply_to(stored, index);
+        let mut updated = read.apply_to(stored, index);
+        if effects.level().follows_threads() && updated.position.epoch == read.position.epoch {
+            let is_same_log = stored.is_some_and(|stored| stored.position.epoch == read.position.epoch);
+            updated.head = read.head.max(if is_same_log { updated.head } else { Seq(0) });
+        }
         debug_assert!(
             stored.is_none_or(|stored| updated.generation >= stored.generation
                 && updated.position.epoch >= stored.position.epoch),
@@ -92,6 +96,7 @@ impl UserRead {
                 generation: u32::from(self.back),
                 back: if self.back { index } else { 0 },
                 changed: index,
+                head: Seq(0),
             };
         };
         let record = |generation, rewound| ReadRecord {

@@ -182,6 +182,7 @@ fn own_changes(number: u64, channel: u64) -> [Command; 5] {
         generation: 0,
         back: false,
         inbox: inbox(),
+        head: Seq(0),
     };
     [
         Command::Session(SessionCommand::Hide {

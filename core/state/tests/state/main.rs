@@ -25,6 +25,7 @@ mod extension_keys;
 mod fence_model;
 mod fences;
 mod files;
+mod followed_threads;
 mod golden;
 mod group_deletion;
 mod hidden;

@@ -53,6 +53,7 @@ fn mark(channel: u64, seq: u64, back: bool) -> Command {
         generation: 0,
         back,
         inbox: None,
+        head: Seq(0),
     };
     Command::Session(SessionCommand::Read { reads: vec![read] })
 }

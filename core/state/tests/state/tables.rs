@@ -180,10 +180,12 @@ impl Cluster {
             };
             self.send(MessageCommand::Files(FileCommand::Record(upload)));
         }
+        let mut reply = threads::reply(ANN, 6, 2);
+        threads::options(&mut reply).said.mentions = mentions_of(false, &[], &[BOB]);
         self.send(MessageCommand::Append(AppendMessage {
             channel,
             claims: claims(),
-            ..threads::reply(ANN, 6, 2)
+            ..reply
         }));
         let extension = changes::expand(&[(&format!("like/{}", user(ANN)), "")], &[]);
         self.send(MessageCommand::Change(changing(
@@ -241,6 +243,7 @@ impl Cluster {
             generation: 0,
             back: false,
             inbox: None,
+            head: at_seq(0).seq,
         };
         let commands = [
             device(ANN, devices::register("phone", "token")),

@@ -98,6 +98,9 @@ pub fn ask(channel: ChannelNumber, position: Option<Position>) -> UnreadQuery {
         hidden_last: Vec::new(),
         known: 0,
         last: true,
+        head_when_read: Seq(0),
+        threads: false,
+        threads_all: 0,
     }
 }
 
@@ -518,6 +521,7 @@ fn a_read_position_only_advances_unless_messages_are_marked_as_unread() {
         generation,
         back,
         inbox: None,
+        head: Seq(0),
     };
     let mut holds = |reads: Vec<UserRead>| {
         let reply = shard.reply(&Command::Session(SessionCommand::Read { reads }));

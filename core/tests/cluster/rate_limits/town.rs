@@ -166,6 +166,7 @@ impl<'a> Town<'a> {
             change: change.into(),
             note: Default::default(),
             lock: None,
+            notify: false,
         })
         .to(self.hall.shard)
     }

@@ -23,6 +23,11 @@ impl Cause {
         !matches!(self, Self::User | Self::Message)
     }
 
+    /// Whether the user's threads may have changed too. Replies have notices of their own.
+    pub fn may_change_threads(self) -> bool {
+        !matches!(self, Self::Message | Self::Audience)
+    }
+
     /// The value of the `cause` label in metrics.
     pub fn label(self) -> &'static str {
         match self {

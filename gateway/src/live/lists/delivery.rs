@@ -47,6 +47,8 @@ pub(super) struct Round {
     rows: BTreeMap<u64, BTreeSet<(usize, RowRecipients)>>,
     /// The rows that all followers request.
     common_rows: Vec<usize>,
+    /// For each mark, the channels in which the threads of followers with that mark may have changed. Mark 0 stands for all followers.
+    threads: BTreeMap<u64, Vec<usize>>,
     /// Whether the group's update interval is not over, so that only the followers whom the poll concerns personally get its frames.
     pub is_delayed: bool,
 }
@@ -64,6 +66,9 @@ impl Round {
             round.losses.entry(loss.user).or_default().push(*loss);
         }
         for (index, channel) in update.channels.iter_mut().enumerate() {
+            for hash in std::mem::take(&mut channel.threads) {
+                round.threads.entry(hash).or_default().push(index);
+            }
             let refetch = std::mem::take(&mut channel.ask);
             let mut add = |hash, recipients| round.rows.entry(hash).or_default().insert((index, recipients));
             refetch
@@ -129,6 +134,36 @@ impl Round {
     fn changes_channels(&self) -> bool {
         let mut channels = self.channels.iter();
         self.refetch_all || channels.any(|channel| !channel.private && channel.from == Seq(0))
+    }
+
+    /// Makes a follower request the threads that have changed.
+    fn refetch_threads(&self, group: &GroupId, subscriber: &ListSubscriber) {
+        if self.threads.is_empty() {
+            return;
+        }
+        let personal = subscriber
+            .personal_hashes
+            .iter()
+            .map(|hash| (hash, Cause::Message));
+        let shared = subscriber.shared_hashes.iter().chain(&[0]);
+        for (hash, cause) in personal.chain(shared.map(|hash| (hash, Cause::Audience))) {
+            for channel in self
+                .threads
+                .get(hash)
+                .into_iter()
+                .flatten()
+                .map(|index| &self.channels[*index])
+            {
+                if subscriber.suspended {
+                    // Its access is unknown, so the notice names no channel.
+                    subscriber.watch.request_threads(cause, None);
+                } else if subscriber.access_since(channel).is_some() {
+                    subscriber
+                        .watch
+                        .request_threads(cause, Some((group, &channel.channel)));
+                }
+            }
+        }
     }
 
     /// Makes a follower request the rows that its frames do not bring up to date.
@@ -208,6 +243,7 @@ impl Delivery<'_> {
             if round.has_personal_update(subscriber) {
                 subscriber.watch.request_refetch(Cause::Message);
             }
+            round.refetch_threads(self.source.group, subscriber);
             // The follower's next list request checks its membership again.
             subscriber.invalidate_checks(Some(shard));
             return Outcome::Done;
@@ -231,6 +267,7 @@ impl Delivery<'_> {
             .iter()
             .for_each(|frame| subscriber.watch.queue_update(self.group_hash, frame));
         round.refetch_rows(self.source.group, subscriber, is_personal);
+        round.refetch_threads(self.source.group, subscriber);
         Outcome::Done
     }
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
-use throng_protocol::message::ChannelName;
+use throng_protocol::message::{ChannelName, ThreadsChanged};
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
 use tokio::time::{Duration, Instant, sleep_until};
 
@@ -25,7 +25,7 @@ use admission::AdmissionState;
 pub(crate) use admission::ListAttempt;
 use frames::Frames;
 use inbox::{InboxProgress, OmittedRuns};
-use notices::Notices;
+use notices::{Notices, ThreadNotice};
 pub(super) use pacing::SharedPacers;
 
 use super::Cause;
@@ -82,6 +82,8 @@ struct State {
     /// Whether watched receipts may have changed.
     receipts: bool,
     notices: Notices,
+    /// `None` unless the client has requested notices of its threads.
+    threads: Option<ThreadNotice>,
     admission: AdmissionState,
     updates: Frames,
     /// When the queued frames are due.
@@ -194,21 +196,46 @@ impl Watch {
 
     /// Makes the client request its list.
     pub fn request_refetch(&self, cause: Cause) {
-        self.add_notice(cause, None);
+        self.add_notice(cause, None, cause.may_change_threads());
     }
 
     /// Makes the client request one row, or its list if it takes no personal updates.
     pub fn request_row(&self, cause: Cause, group: &GroupId, channel: &ChannelId) {
-        let name = || (group.clone(), channel.clone());
-        self.add_notice(cause, self.is_personal().then(name));
+        self.add_notice(cause, Some((group, channel)), cause.may_change_threads());
     }
 
-    fn add_notice(&self, cause: Cause, channel: Option<ChannelName>) {
+    /// Makes a client that follows its threads request those of a channel, or all. The notice takes the turn of a `ListChanged`.
+    pub(super) fn request_threads(&self, cause: Cause, channel: Option<(&GroupId, &ChannelId)>) {
+        if self.state.lock().threads.is_some() {
+            self.add_notice(cause, channel, true);
+        }
+    }
+
+    fn add_notice(&self, cause: Cause, channel: Option<(&GroupId, &ChannelId)>, changes_threads: bool) {
         let mut state = self.state.lock();
-        if state.enabled && state.notices.add(cause, channel) {
+        if !state.enabled {
+            return;
+        }
+        let name = || channel.map(|(group, channel)| (group.clone(), channel.clone()));
+        if let Some(threads) = state.threads.as_mut().filter(|_| changes_threads) {
+            threads.add(name());
+        }
+        let row = if state.personal { name() } else { None };
+        if state.notices.add(cause, row) {
             drop(state);
             self.changed.notify_one();
         }
+    }
+
+    /// Enables notices of the user's threads.
+    pub fn enable_threads(&self) {
+        self.state.lock().threads.get_or_insert_default();
+    }
+
+    /// Takes the `ThreadsChanged` that follows a `ListChanged`, if there is one.
+    pub fn take_threads_notice(&self) -> Option<ThreadsChanged> {
+        let channels = self.state.lock().threads.as_mut()?.take()?;
+        Some(ThreadsChanged { channels })
     }
 
     /// Whether the client has requested list updates. They stay enabled until its connection ends.

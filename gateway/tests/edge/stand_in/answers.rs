@@ -275,6 +275,7 @@ impl State {
             ShardRequest::Groups { .. }
             | ShardRequest::Listed { .. }
             | ShardRequest::Reacted { .. }
+            | ShardRequest::RowChanged(_)
             | ShardRequest::Deletion { .. }
             | ShardRequest::Blocks(_)
             | ShardRequest::CheckBlocks(_)
@@ -364,6 +365,7 @@ impl State {
             mentions: 0,
             named: 0,
             last: None,
+            threads: Vec::new(),
         }
     }
 
@@ -555,6 +557,7 @@ fn reader(request: &ChannelRequest) -> Option<&Grant> {
         | ChannelRequest::Sent { grant, .. } => Some(grant),
         ChannelRequest::Page { grant, .. }
         | ChannelRequest::Expansion { grant, .. }
+        | ChannelRequest::CompactPage { grant, .. }
         | ChannelRequest::Messages { grant, .. } => grant.as_ref(),
         ChannelRequest::Stretch { .. }
         | ChannelRequest::PageBeforePublications { .. }

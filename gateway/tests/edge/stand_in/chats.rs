@@ -175,6 +175,7 @@ impl Chats {
                 // So that the bytes of a page run out before its records.
                 body: Some(Bytes::from_static(&[0; 200])),
             }),
+            threads: Vec::new(),
         }))
     }
 }

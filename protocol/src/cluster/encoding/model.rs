@@ -29,6 +29,18 @@ pub struct ChannelInfo {
 }
 
 #[derive(Serialize, Deserialize)]
+#[serde(remote = "model::device::Device")]
+pub struct Device {
+    provider: String,
+    token: model::device::PushToken,
+    keys: Option<model::device::PushKeys>,
+    language: String,
+    hide_previews: bool,
+    #[serde(with = "super::Since::<5>")]
+    thread_badge: bool,
+}
+
+#[derive(Serialize, Deserialize)]
 #[serde(remote = "model::EntryKind")]
 pub enum EntryKind {
     Message,
@@ -287,6 +299,7 @@ pub struct DeliveryPolicy {
 }
 
 shape_of! {
+    Device => model::device::Device;
     DeliveryMode => model::DeliveryMode;
     ChannelInfo => model::ChannelInfo;
     EntryKind => model::EntryKind;

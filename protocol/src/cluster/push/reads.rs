@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::encoding::Since;
+use crate::cluster::encoding::{self, As, Same, Since};
 use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
 use crate::model::AttachmentKind;
 use crate::model::device::Device;
@@ -83,7 +83,7 @@ pub struct AddedMention {
 pub struct Candidate {
     /// Its position.
     pub seq: Seq,
-    /// Its Raft log index, for comparison with a read-all position.
+    /// The Raft log index of its [due](Self::due) entry, for comparison with a read-all position.
     pub index: u64,
     /// Its timestamp.
     pub ts: Ts,
@@ -102,12 +102,53 @@ pub struct Candidate {
     pub targets: Vec<UserNumber>,
     /// Set if it causes no notification.
     pub excluded: Option<Exclusion>,
-    /// Whether it notifies only the users whom it names: it is a reply that is only in its thread.
+    /// Whether it is a reply that is only in its thread. Without `thread`, it notifies only the users whom it names.
     #[serde(with = "Since::<4>")]
     pub named_only: bool,
     /// Set if it has neither a push text nor a caption: the kind of its first attachment, whose name is then the `text`.
     #[serde(with = "Since::<4>")]
     pub attachment: Option<AttachmentKind>,
+    /// For a reply that was sent at cluster version 5.
+    #[serde(with = "Since::<5>")]
+    pub thread: Option<Box<ThreadAudience>>,
+    /// For a message that was sent as silent: the edit that has made it notify.
+    #[serde(with = "Since::<5>")]
+    pub announced: Option<(Seq, Ts)>,
+}
+
+impl Candidate {
+    /// The entry that makes it due for users whom it does not mention.
+    pub fn due(&self) -> (Seq, Ts) {
+        self.announced.unwrap_or((self.seq, self.ts))
+    }
+
+    /// The followers of its thread, ascending.
+    pub fn followers(&self) -> &[UserId] {
+        self.thread.as_ref().map_or(&[], |thread| &thread.followers)
+    }
+
+    /// Whether a user has read it in its thread.
+    pub fn is_read_in_thread(&self, user: &UserId) -> bool {
+        let readers = self.thread.as_ref().map(|thread| &thread.readers);
+        readers.is_some_and(|readers| readers.binary_search(user).is_ok())
+    }
+
+    /// Whether reading its channel leaves it unread.
+    pub fn is_read_only_in_thread(&self) -> bool {
+        self.named_only && self.thread.is_some()
+    }
+}
+
+/// The users whom a reply concerns because of its thread, among the thread's most recently active ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadAudience {
+    pub root: Seq,
+    /// Whether the thread is in a direct chat, whose users follow it without a record.
+    pub is_direct: bool,
+    /// Those who followed the thread before the reply, and still do. Ascending.
+    pub followers: Vec<UserId>,
+    /// Those who have read the reply in its thread. Ascending.
+    pub readers: Vec<UserId>,
 }
 
 /// The members to read.
@@ -201,6 +242,7 @@ pub struct Recipient {
     /// Whether a session of the user is active.
     pub active: bool,
     /// The devices that own their tokens, by name, each with the time of its last registration in Unix milliseconds.
+    #[serde(with = "As::<Vec<(Same, encoding::Device, Same)>>")]
     pub devices: Vec<(DeviceId, Device, u64)>,
     /// The notification settings.
     pub settings: UserSettings,

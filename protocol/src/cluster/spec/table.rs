@@ -53,12 +53,14 @@ impl Feature {
         "capped groups, direct chats and blocks need",
     );
     pub const DELIVERY: Self = Self::new(ClusterVersion::stores_delivery_policies, "delivery policies need");
+    pub const EDIT_PUSH: Self = Self::new(ClusterVersion::announces_edits, "`notify` needs").on_entry();
     pub const EVENTS: Self = Self::new(ClusterVersion::records_events, "events need").on_entry();
     pub const EVIDENCE: Self = Self::new(
         ClusterVersion::keeps_report_evidence,
         "the evidence and filters of reports need",
     )
     .on_entry();
+    pub const FOLLOWED_THREADS: Self = Self::new(ClusterVersion::follows_threads, "followed threads need");
     pub const IMPORT: Self = Self::new(ClusterVersion::imports_history, "history import needs").on_entry();
     pub const KEY_LOCKS: Self = Self::new(
         ClusterVersion::protects_extensions,
@@ -256,6 +258,12 @@ impl ChannelRequest {
             Self::Stretch { .. } => read(10, ALL, None).bytes(PAGE_BYTES_TARGET),
             Self::PageBeforePublications { .. } => read(12, ALL, None).bytes(PAGE_BYTES_TARGET),
             Self::SkipRemoved { .. } => read(13, ALL, None),
+            Self::CompactPage { grant, limit, .. } => {
+                // The feature makes an older leader's refusal final, so that the caller reads ordinary pages instead.
+                let spec =
+                    read(13, edge_if(grant.is_some()), grant.as_ref()).requires(Feature::FOLLOWED_THREADS);
+                spec.page(*limit as usize)
+            }
         }
     }
 }
@@ -264,7 +272,7 @@ impl AppendChange {
     /// Adds the properties that depend on the kind of change.
     fn spec<'a>(&self, spec: Spec<'a>) -> Spec<'a> {
         match &self.change.said {
-            Change::Modify { body, .. } => spec.bytes(body.len()),
+            Change::Modify { body, .. } => spec.bytes(body.len()).wire_13_if(self.notify, Feature::EDIT_PUSH),
             Change::Recall | Change::Delete => spec.wire_13_if(!self.note.is_empty(), Feature::ATTRIBUTION),
             Change::Expand { .. } => spec.wire_13_if(self.lock.is_some(), Feature::KEY_LOCKS),
         }
@@ -315,6 +323,7 @@ impl ShardRequest {
             Self::News { .. } | Self::GroupNews { .. } => row(9, ALL),
             Self::Listed { .. } => row(9, NOT_EDGE).leaf(),
             Self::Reacted { .. } => row(12, NOT_EDGE).leaf(),
+            Self::RowChanged(_) => row(13, NOT_EDGE).leaf(),
             Self::Pages { questions: queries } => {
                 let readers: usize = queries.iter().map(|page_query| page_query.readers.len()).sum();
                 read(10, ALL).shared().bytes(readers * ENTRY_BYTES)
@@ -705,6 +714,7 @@ impl ThreadsRequest {
             .charged_to(QueueOwner::for_sender(&self.by));
         match self.operation {
             ThreadOperation::Pin { .. } => spec,
+            ThreadOperation::Update(_) => spec.wire_13_if(true, Feature::FOLLOWED_THREADS),
             ThreadOperation::Read { limit, .. } => spec.read_only().page(limit as usize),
         }
     }

@@ -155,7 +155,7 @@ signatures! {
 
 signatures! {
     ChannelRequest => ChannelRequest = identity;
-    Page | Changes | Messages | PageBeforePublications -> Page = reply!(Reply::Page(page) => page);
+    Page | Changes | Messages | PageBeforePublications | CompactPage -> Page = reply!(Reply::Page(page) => page);
     Expansion -> response::ExtensionsPage =
         reply!(Reply::Expansion { epoch, version, expansion, more } => response::ExtensionsPage { epoch, version, expansion, more });
     Sent -> response::Changed =
@@ -170,7 +170,7 @@ signatures! {
     Append -> response::Appended = reply!(Reply::Appended { epoch, seq, ts, repeat } => response::Appended { epoch, seq, ts, repeat });
     Change -> response::Changed =
         reply!(Reply::Changed { epoch, seq, ts, repeat, before } => response::Changed { epoch, seq, ts, repeat, before });
-    Signal -> () = reply!(Reply::Done => ());
+    Signal | RowChanged -> () = reply!(Reply::Done => ());
     Groups -> Vec<GroupId> = reply!(Reply::Groups(groups) => groups);
     Mentions -> MentionsPage = reply!(Reply::Mentions(page) => page);
     Memberships -> Memberships = reply!(Reply::Memberships(found) => found);
@@ -374,7 +374,7 @@ signatures! {
 
 signatures! {
     ThreadOperation => ThreadOperation = identity;
-    Pin -> () = reply!(Reply::Done => ());
+    Pin | Update -> () = reply!(Reply::Done => ());
     Read -> IndexedPage = reply!(Reply::Indexed(page) => *page);
 }
 

@@ -83,6 +83,7 @@ impl Table for RegisterDevice {
             keys: (!p256dh.is_empty() || !auth.is_empty()).then_some(PushKeys { p256dh, auth }),
             language: t.language().unwrap_or_default().to_owned(),
             hide_previews: t.hide_previews(),
+            thread_badge: t.thread_badge(),
             ..Device::new(t.provider().unwrap_or_default(), t.token().unwrap_or_default())
         };
         device
@@ -106,6 +107,7 @@ impl Table for RegisterDevice {
             auth: keys.map(|keys| b.create_vector(&keys.auth[..])),
             language: optional_string(b, &device.language),
             hide_previews: device.hide_previews,
+            thread_badge: device.thread_badge,
         };
         let table = v1::RegisterDevice::create(b, &args);
         b.finish_minimal(table);

@@ -232,6 +232,8 @@ pub struct History {
     pub skip_replies: bool,
     /// With an `anchor`: if the page would have no message with content, it starts beyond that run of changes and removed messages.
     pub skip_removed: bool,
+    /// Whether an edit may come without a body if a later one has superseded it, or if its message is in the same page.
+    pub skip_superseded: bool,
 }
 
 impl History {
@@ -260,6 +262,7 @@ impl History {
             skip_publications: false,
             skip_replies: false,
             skip_removed: false,
+            skip_superseded: false,
         }
     }
 }
@@ -425,6 +428,7 @@ impl Table for History {
             skip_publications: t.skip_publications(),
             skip_replies: t.skip_replies(),
             skip_removed: t.skip_removed(),
+            skip_superseded: t.skip_superseded(),
         })
     }
 
@@ -443,6 +447,7 @@ impl Table for History {
             skip_publications: self.skip_publications,
             skip_replies: self.skip_replies,
             skip_removed: self.skip_removed,
+            skip_superseded: self.skip_superseded,
         };
         let table = v1::History::create(b, &args);
         b.finish_minimal(table);

@@ -4109,6 +4109,7 @@ impl<'a> History<'a> {
   pub const VT_SKIP_PUBLICATIONS: ::flatbuffers::VOffsetT = 18;
   pub const VT_SKIP_REPLIES: ::flatbuffers::VOffsetT = 20;
   pub const VT_SKIP_REMOVED: ::flatbuffers::VOffsetT = 22;
+  pub const VT_SKIP_SUPERSEDED: ::flatbuffers::VOffsetT = 24;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -4126,6 +4127,7 @@ impl<'a> History<'a> {
     builder.add_limit(args.limit);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_skip_superseded(args.skip_superseded);
     builder.add_skip_removed(args.skip_removed);
     builder.add_skip_replies(args.skip_replies);
     builder.add_skip_publications(args.skip_publications);
@@ -4204,6 +4206,13 @@ impl<'a> History<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(History::VT_SKIP_REMOVED, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn skip_superseded(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(History::VT_SKIP_SUPERSEDED, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for History<'_> {
@@ -4222,6 +4231,7 @@ impl ::flatbuffers::Verifiable for History<'_> {
      .visit_field::<bool>("skip_publications", Self::VT_SKIP_PUBLICATIONS, false)?
      .visit_field::<bool>("skip_replies", Self::VT_SKIP_REPLIES, false)?
      .visit_field::<bool>("skip_removed", Self::VT_SKIP_REMOVED, false)?
+     .visit_field::<bool>("skip_superseded", Self::VT_SKIP_SUPERSEDED, false)?
      .finish();
     Ok(())
   }
@@ -4237,6 +4247,7 @@ pub struct HistoryArgs<'a> {
     pub skip_publications: bool,
     pub skip_replies: bool,
     pub skip_removed: bool,
+    pub skip_superseded: bool,
 }
 impl<'a> Default for HistoryArgs<'a> {
   #[inline]
@@ -4252,6 +4263,7 @@ impl<'a> Default for HistoryArgs<'a> {
       skip_publications: false,
       skip_replies: false,
       skip_removed: false,
+      skip_superseded: false,
     }
   }
 }
@@ -4302,6 +4314,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> HistoryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(History::VT_SKIP_REMOVED, skip_removed, false);
   }
   #[inline]
+  pub fn add_skip_superseded(&mut self, skip_superseded: bool) {
+    self.fbb_.push_slot::<bool>(History::VT_SKIP_SUPERSEDED, skip_superseded, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> HistoryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     HistoryBuilder {
@@ -4329,6 +4345,7 @@ impl ::core::fmt::Debug for History<'_> {
       ds.field("skip_publications", &self.skip_publications());
       ds.field("skip_replies", &self.skip_replies());
       ds.field("skip_removed", &self.skip_removed());
+      ds.field("skip_superseded", &self.skip_superseded());
       ds.finish()
   }
 }
@@ -16322,6 +16339,7 @@ impl<'a> RegisterDevice<'a> {
   pub const VT_AUTH: ::flatbuffers::VOffsetT = 14;
   pub const VT_LANGUAGE: ::flatbuffers::VOffsetT = 16;
   pub const VT_HIDE_PREVIEWS: ::flatbuffers::VOffsetT = 18;
+  pub const VT_THREAD_BADGE: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -16340,6 +16358,7 @@ impl<'a> RegisterDevice<'a> {
     if let Some(x) = args.token { builder.add_token(x); }
     if let Some(x) = args.provider { builder.add_provider(x); }
     if let Some(x) = args.name { builder.add_name(x); }
+    builder.add_thread_badge(args.thread_badge);
     builder.add_hide_previews(args.hide_previews);
     builder.finish()
   }
@@ -16401,6 +16420,13 @@ impl<'a> RegisterDevice<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(RegisterDevice::VT_HIDE_PREVIEWS, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn thread_badge(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(RegisterDevice::VT_THREAD_BADGE, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for RegisterDevice<'_> {
@@ -16417,6 +16443,7 @@ impl ::flatbuffers::Verifiable for RegisterDevice<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("auth", Self::VT_AUTH, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("language", Self::VT_LANGUAGE, false)?
      .visit_field::<bool>("hide_previews", Self::VT_HIDE_PREVIEWS, false)?
+     .visit_field::<bool>("thread_badge", Self::VT_THREAD_BADGE, false)?
      .finish();
     Ok(())
   }
@@ -16430,6 +16457,7 @@ pub struct RegisterDeviceArgs<'a> {
     pub auth: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
     pub language: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub hide_previews: bool,
+    pub thread_badge: bool,
 }
 impl<'a> Default for RegisterDeviceArgs<'a> {
   #[inline]
@@ -16443,6 +16471,7 @@ impl<'a> Default for RegisterDeviceArgs<'a> {
       auth: None,
       language: None,
       hide_previews: false,
+      thread_badge: false,
     }
   }
 }
@@ -16485,6 +16514,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> RegisterDeviceBuilder<'a, 'b,
     self.fbb_.push_slot::<bool>(RegisterDevice::VT_HIDE_PREVIEWS, hide_previews, false);
   }
   #[inline]
+  pub fn add_thread_badge(&mut self, thread_badge: bool) {
+    self.fbb_.push_slot::<bool>(RegisterDevice::VT_THREAD_BADGE, thread_badge, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> RegisterDeviceBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     RegisterDeviceBuilder {
@@ -16510,6 +16543,7 @@ impl ::core::fmt::Debug for RegisterDevice<'_> {
       ds.field("auth", &self.auth());
       ds.field("language", &self.language());
       ds.field("hide_previews", &self.hide_previews());
+      ds.field("thread_badge", &self.thread_badge());
       ds.finish()
   }
 }
@@ -25116,6 +25150,843 @@ impl ::core::fmt::Debug for Found<'_> {
       ds.field("next", &self.next());
       ds.field("missing", &self.missing());
       ds.field("unindexed", &self.unindexed());
+      ds.finish()
+  }
+}
+pub enum UpdateThreadOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct UpdateThread<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for UpdateThread<'a> {
+  type Inner = UpdateThread<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> UpdateThread<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_ROOT_EPOCH: ::flatbuffers::VOffsetT = 10;
+  pub const VT_ROOT_SEQ: ::flatbuffers::VOffsetT = 12;
+  pub const VT_FOLLOW_: ::flatbuffers::VOffsetT = 14;
+  pub const VT_READ: ::flatbuffers::VOffsetT = 16;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    UpdateThread { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args UpdateThreadArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<UpdateThread<'bldr>> {
+    let mut builder = UpdateThreadBuilder::new(_fbb);
+    builder.add_read(args.read);
+    builder.add_root_seq(args.root_seq);
+    builder.add_request(args.request);
+    builder.add_root_epoch(args.root_epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_follow_(args.follow_);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UpdateThread::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(UpdateThread::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(UpdateThread::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn root_epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(UpdateThread::VT_ROOT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn root_seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UpdateThread::VT_ROOT_SEQ, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn follow_(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(UpdateThread::VT_FOLLOW_, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn read(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UpdateThread::VT_READ, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for UpdateThread<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("root_epoch", Self::VT_ROOT_EPOCH, false)?
+     .visit_field::<u64>("root_seq", Self::VT_ROOT_SEQ, false)?
+     .visit_field::<u8>("follow_", Self::VT_FOLLOW_, false)?
+     .visit_field::<u64>("read", Self::VT_READ, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct UpdateThreadArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub root_epoch: u32,
+    pub root_seq: u64,
+    pub follow_: u8,
+    pub read: u64,
+}
+impl<'a> Default for UpdateThreadArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    UpdateThreadArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      root_epoch: 0,
+      root_seq: 0,
+      follow_: 0,
+      read: 0,
+    }
+  }
+}
+
+pub struct UpdateThreadBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> UpdateThreadBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(UpdateThread::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(UpdateThread::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(UpdateThread::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_root_epoch(&mut self, root_epoch: u32) {
+    self.fbb_.push_slot::<u32>(UpdateThread::VT_ROOT_EPOCH, root_epoch, 0);
+  }
+  #[inline]
+  pub fn add_root_seq(&mut self, root_seq: u64) {
+    self.fbb_.push_slot::<u64>(UpdateThread::VT_ROOT_SEQ, root_seq, 0);
+  }
+  #[inline]
+  pub fn add_follow_(&mut self, follow_: u8) {
+    self.fbb_.push_slot::<u8>(UpdateThread::VT_FOLLOW_, follow_, 0);
+  }
+  #[inline]
+  pub fn add_read(&mut self, read: u64) {
+    self.fbb_.push_slot::<u64>(UpdateThread::VT_READ, read, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> UpdateThreadBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    UpdateThreadBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<UpdateThread<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for UpdateThread<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("UpdateThread");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("root_epoch", &self.root_epoch());
+      ds.field("root_seq", &self.root_seq());
+      ds.field("follow_", &self.follow_());
+      ds.field("read", &self.read());
+      ds.finish()
+  }
+}
+pub enum ReadThreadsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadThreads<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadThreads<'a> {
+  type Inner = ReadThreads<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadThreads<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_AFTER_NAME: ::flatbuffers::VOffsetT = 6;
+  pub const VT_ONLY: ::flatbuffers::VOffsetT = 8;
+  pub const VT_LIVE: ::flatbuffers::VOffsetT = 10;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadThreads { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadThreadsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadThreads<'bldr>> {
+    let mut builder = ReadThreadsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.only { builder.add_only(x); }
+    if let Some(x) = args.after_name { builder.add_after_name(x); }
+    builder.add_live(args.live);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadThreads::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn after_name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadThreads::VT_AFTER_NAME, None)}
+  }
+  #[inline]
+  pub fn only(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName>>>>(ReadThreads::VT_ONLY, None)}
+  }
+  #[inline]
+  pub fn live(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadThreads::VT_LIVE, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadThreads<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("after_name", Self::VT_AFTER_NAME, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ChannelName>>>>("only", Self::VT_ONLY, false)?
+     .visit_field::<bool>("live", Self::VT_LIVE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadThreadsArgs<'a> {
+    pub request: u64,
+    pub after_name: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub only: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>>>,
+    pub live: bool,
+}
+impl<'a> Default for ReadThreadsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadThreadsArgs {
+      request: 0,
+      after_name: None,
+      only: None,
+      live: false,
+    }
+  }
+}
+
+pub struct ReadThreadsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadThreadsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadThreads::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_after_name(&mut self, after_name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadThreads::VT_AFTER_NAME, after_name);
+  }
+  #[inline]
+  pub fn add_only(&mut self, only: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<ChannelName<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadThreads::VT_ONLY, only);
+  }
+  #[inline]
+  pub fn add_live(&mut self, live: bool) {
+    self.fbb_.push_slot::<bool>(ReadThreads::VT_LIVE, live, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadThreadsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadThreadsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadThreads<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadThreads<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadThreads");
+      ds.field("request", &self.request());
+      ds.field("after_name", &self.after_name());
+      ds.field("only", &self.only());
+      ds.field("live", &self.live());
+      ds.finish()
+  }
+}
+pub enum UserThreadOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct UserThread<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for UserThread<'a> {
+  type Inner = UserThread<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> UserThread<'a> {
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 6;
+  pub const VT_ROOT_EPOCH: ::flatbuffers::VOffsetT = 8;
+  pub const VT_ROOT_SEQ: ::flatbuffers::VOffsetT = 10;
+  pub const VT_FOLLOWING: ::flatbuffers::VOffsetT = 12;
+  pub const VT_LAST_REPLY: ::flatbuffers::VOffsetT = 14;
+  pub const VT_LAST_REPLY_MS: ::flatbuffers::VOffsetT = 16;
+  pub const VT_FIRST_UNREAD: ::flatbuffers::VOffsetT = 18;
+  pub const VT_UNREAD: ::flatbuffers::VOffsetT = 20;
+  pub const VT_MENTIONS: ::flatbuffers::VOffsetT = 22;
+  pub const VT_BADGE: ::flatbuffers::VOffsetT = 24;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    UserThread { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args UserThreadArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<UserThread<'bldr>> {
+    let mut builder = UserThreadBuilder::new(_fbb);
+    builder.add_first_unread(args.first_unread);
+    builder.add_last_reply_ms(args.last_reply_ms);
+    builder.add_last_reply(args.last_reply);
+    builder.add_root_seq(args.root_seq);
+    builder.add_badge(args.badge);
+    builder.add_mentions(args.mentions);
+    builder.add_unread(args.unread);
+    builder.add_root_epoch(args.root_epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_following(args.following);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(UserThread::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(UserThread::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn root_epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(UserThread::VT_ROOT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn root_seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UserThread::VT_ROOT_SEQ, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn following(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(UserThread::VT_FOLLOWING, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn last_reply(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UserThread::VT_LAST_REPLY, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn last_reply_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UserThread::VT_LAST_REPLY_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn first_unread(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(UserThread::VT_FIRST_UNREAD, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn unread(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(UserThread::VT_UNREAD, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn mentions(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(UserThread::VT_MENTIONS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn badge(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(UserThread::VT_BADGE, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for UserThread<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("root_epoch", Self::VT_ROOT_EPOCH, false)?
+     .visit_field::<u64>("root_seq", Self::VT_ROOT_SEQ, false)?
+     .visit_field::<bool>("following", Self::VT_FOLLOWING, false)?
+     .visit_field::<u64>("last_reply", Self::VT_LAST_REPLY, false)?
+     .visit_field::<u64>("last_reply_ms", Self::VT_LAST_REPLY_MS, false)?
+     .visit_field::<u64>("first_unread", Self::VT_FIRST_UNREAD, false)?
+     .visit_field::<u32>("unread", Self::VT_UNREAD, false)?
+     .visit_field::<u32>("mentions", Self::VT_MENTIONS, false)?
+     .visit_field::<u32>("badge", Self::VT_BADGE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct UserThreadArgs<'a> {
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub root_epoch: u32,
+    pub root_seq: u64,
+    pub following: bool,
+    pub last_reply: u64,
+    pub last_reply_ms: u64,
+    pub first_unread: u64,
+    pub unread: u32,
+    pub mentions: u32,
+    pub badge: u32,
+}
+impl<'a> Default for UserThreadArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    UserThreadArgs {
+      group: None,
+      channel: None,
+      root_epoch: 0,
+      root_seq: 0,
+      following: false,
+      last_reply: 0,
+      last_reply_ms: 0,
+      first_unread: 0,
+      unread: 0,
+      mentions: 0,
+      badge: 0,
+    }
+  }
+}
+
+pub struct UserThreadBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> UserThreadBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(UserThread::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(UserThread::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_root_epoch(&mut self, root_epoch: u32) {
+    self.fbb_.push_slot::<u32>(UserThread::VT_ROOT_EPOCH, root_epoch, 0);
+  }
+  #[inline]
+  pub fn add_root_seq(&mut self, root_seq: u64) {
+    self.fbb_.push_slot::<u64>(UserThread::VT_ROOT_SEQ, root_seq, 0);
+  }
+  #[inline]
+  pub fn add_following(&mut self, following: bool) {
+    self.fbb_.push_slot::<bool>(UserThread::VT_FOLLOWING, following, false);
+  }
+  #[inline]
+  pub fn add_last_reply(&mut self, last_reply: u64) {
+    self.fbb_.push_slot::<u64>(UserThread::VT_LAST_REPLY, last_reply, 0);
+  }
+  #[inline]
+  pub fn add_last_reply_ms(&mut self, last_reply_ms: u64) {
+    self.fbb_.push_slot::<u64>(UserThread::VT_LAST_REPLY_MS, last_reply_ms, 0);
+  }
+  #[inline]
+  pub fn add_first_unread(&mut self, first_unread: u64) {
+    self.fbb_.push_slot::<u64>(UserThread::VT_FIRST_UNREAD, first_unread, 0);
+  }
+  #[inline]
+  pub fn add_unread(&mut self, unread: u32) {
+    self.fbb_.push_slot::<u32>(UserThread::VT_UNREAD, unread, 0);
+  }
+  #[inline]
+  pub fn add_mentions(&mut self, mentions: u32) {
+    self.fbb_.push_slot::<u32>(UserThread::VT_MENTIONS, mentions, 0);
+  }
+  #[inline]
+  pub fn add_badge(&mut self, badge: u32) {
+    self.fbb_.push_slot::<u32>(UserThread::VT_BADGE, badge, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> UserThreadBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    UserThreadBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<UserThread<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for UserThread<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("UserThread");
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("root_epoch", &self.root_epoch());
+      ds.field("root_seq", &self.root_seq());
+      ds.field("following", &self.following());
+      ds.field("last_reply", &self.last_reply());
+      ds.field("last_reply_ms", &self.last_reply_ms());
+      ds.field("first_unread", &self.first_unread());
+      ds.field("unread", &self.unread());
+      ds.field("mentions", &self.mentions());
+      ds.field("badge", &self.badge());
+      ds.finish()
+  }
+}
+pub enum ThreadsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Threads<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Threads<'a> {
+  type Inner = Threads<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Threads<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_THREADS: ::flatbuffers::VOffsetT = 6;
+  pub const VT_NEXT: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Threads { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ThreadsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Threads<'bldr>> {
+    let mut builder = ThreadsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.next { builder.add_next(x); }
+    if let Some(x) = args.threads { builder.add_threads(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Threads::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn threads(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<UserThread<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<UserThread>>>>(Threads::VT_THREADS, None)}
+  }
+  #[inline]
+  pub fn next(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Threads::VT_NEXT, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Threads<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<UserThread>>>>("threads", Self::VT_THREADS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("next", Self::VT_NEXT, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ThreadsArgs<'a> {
+    pub request: u64,
+    pub threads: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<UserThread<'a>>>>>,
+    pub next: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for ThreadsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ThreadsArgs {
+      request: 0,
+      threads: None,
+      next: None,
+    }
+  }
+}
+
+pub struct ThreadsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ThreadsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Threads::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_threads(&mut self, threads: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<UserThread<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Threads::VT_THREADS, threads);
+  }
+  #[inline]
+  pub fn add_next(&mut self, next: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Threads::VT_NEXT, next);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ThreadsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ThreadsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Threads<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Threads<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Threads");
+      ds.field("request", &self.request());
+      ds.field("threads", &self.threads());
+      ds.field("next", &self.next());
+      ds.finish()
+  }
+}
+pub enum ThreadsChangedOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ThreadsChanged<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ThreadsChanged<'a> {
+  type Inner = ThreadsChanged<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ThreadsChanged<'a> {
+  pub const VT_CHANNELS: ::flatbuffers::VOffsetT = 4;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ThreadsChanged { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ThreadsChangedArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ThreadsChanged<'bldr>> {
+    let mut builder = ThreadsChangedBuilder::new(_fbb);
+    if let Some(x) = args.channels { builder.add_channels(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn channels(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName>>>>(ThreadsChanged::VT_CHANNELS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ThreadsChanged<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ChannelName>>>>("channels", Self::VT_CHANNELS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ThreadsChangedArgs<'a> {
+    pub channels: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>>>,
+}
+impl<'a> Default for ThreadsChangedArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ThreadsChangedArgs {
+      channels: None,
+    }
+  }
+}
+
+pub struct ThreadsChangedBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ThreadsChangedBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_channels(&mut self, channels: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<ChannelName<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ThreadsChanged::VT_CHANNELS, channels);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ThreadsChangedBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ThreadsChangedBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ThreadsChanged<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ThreadsChanged<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ThreadsChanged");
+      ds.field("channels", &self.channels());
       ds.finish()
   }
 }

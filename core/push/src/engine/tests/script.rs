@@ -286,6 +286,8 @@ impl Script {
             excluded: self.is_recalled.then_some(Exclusion::Removed),
             named_only: false,
             attachment: None,
+            announced: None,
+            thread: None,
         };
         let second = self.has_second_message.then(|| Candidate {
             seq,

@@ -3,17 +3,24 @@
 use std::collections::BTreeMap;
 
 use throng_planted::injected_bug;
-use throng_protocol::cluster::push::{AddedMention, Audience, Candidate, Exclusion};
-use throng_protocol::ids::{ChannelNumber, Seq};
+use throng_protocol::cluster::push::{AddedMention, Audience, Candidate, Exclusion, ThreadAudience};
+use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
 use throng_protocol::model::{Attachment, EntryKind, Hole};
 use throng_protocol::push::{PUSH_TEXT_BYTES_MAX, RoundKind};
 
 use crate::error::ApplyError;
 use crate::keys;
 use crate::limits::PUSH_BODY_BYTES_PER_READ;
+use crate::message::follow::{self, Thread};
 use crate::message::mention_history;
-use crate::record::{ChangeStateRecord, EntryRecord, EntryStamp, LogRecord, TailRecord, read, read_present};
+use crate::record::{
+    ChangeStateRecord, EntryRecord, EntryStamp, LogRecord, ReplyRecord, TailRecord, UserThreadRecord, read,
+    read_present,
+};
 use crate::view::View;
+
+/// The followers, or the other users, of some threads of a channel.
+pub(super) type ThreadUsers = BTreeMap<(Seq, bool), Vec<(UserId, UserThreadRecord)>>;
 
 /// A channel's log in one view.
 pub(super) struct Log<'a> {
@@ -22,6 +29,7 @@ pub(super) struct Log<'a> {
     pub(super) tail: TailRecord,
     /// The entries read so far. A large body counts as several.
     pub(super) reads: usize,
+    pub(super) thread_users: ThreadUsers,
 }
 
 /// A message in its current state.
@@ -31,6 +39,11 @@ pub(super) struct Message {
     mentions: BTreeMap<Audience, Seq>,
     excluded: Option<Exclusion>,
     first_attachment: Option<Attachment>,
+    /// The edit that has made a silent message notify, or else `seq`.
+    due: Seq,
+    /// The root, if it is a reply that counts in its thread.
+    root: Option<Seq>,
+    is_direct: bool,
 }
 
 impl<'a> Log<'a> {
@@ -44,6 +57,7 @@ impl<'a> Log<'a> {
             record,
             tail: read_present(view, &keys::tail(channel))?,
             reads: 1,
+            thread_users: BTreeMap::new(),
         }))
     }
 
@@ -80,7 +94,10 @@ impl<'a> Log<'a> {
             _ => None,
         };
         let mut mentions = mention_history::mentions(seq, &entry, &change_state);
-        if entry.is_thread_only() {
+        let due = seq.max(change_state.announced);
+        mentions.values_mut().for_each(|added| *added = due.max(*added));
+        let root = self.counted_root(seq, &entry)?;
+        if entry.is_thread_only() && root.is_none() {
             mentions.retain(|audience, _| matches!(audience, Audience::User(_)));
         }
         if self.record.private > 0 && injected_bug!("push_misses_private_mention") {
@@ -91,9 +108,49 @@ impl<'a> Log<'a> {
             entry,
             mentions,
             excluded,
+            due,
+            root,
+            is_direct: follow::is_direct(&self.record),
             first_attachment: (change_state.annotations)
                 .and_then(|annotations| annotations.attachments.into_iter().next()),
         }))
+    }
+
+    fn counted_root(&self, seq: Seq, entry: &EntryRecord) -> Result<Option<Seq>, ApplyError> {
+        let Some(Thread { channel, root }) = follow::thread_of(&self.record, entry) else {
+            return Ok(None);
+        };
+        let reply = read::<ReplyRecord>(self.view, &keys::reply(channel, root, seq))?;
+        Ok(reply.and_then(|reply| reply.counted).map(|_| root))
+    }
+
+    /// The followers of a reply's thread, and the users who have read the reply there.
+    fn thread_audience(&mut self, message: &Message, root: Seq) -> Result<ThreadAudience, ApplyError> {
+        let mut audience = ThreadAudience {
+            root,
+            is_direct: message.is_direct,
+            ..ThreadAudience::default()
+        };
+        let channel = self.record.info.number;
+        for follows in [true, false] {
+            if !self.thread_users.contains_key(&(root, follows)) {
+                let users = Thread { channel, root }.users(self.view, follows)?;
+                self.reads += users.len();
+                self.thread_users.insert((root, follows), users);
+            }
+            for (user, state) in self.thread_users.get(&(root, follows)).into_iter().flatten() {
+                let is_own = *user == message.entry.sender && message.entry.sender_number != UserNumber(0);
+                if follows && state.since < message.seq && !is_own {
+                    audience.followers.push(user.clone());
+                }
+                if state.read >= message.due {
+                    audience.readers.push(user.clone());
+                }
+            }
+        }
+        audience.followers.sort_unstable();
+        audience.readers.sort_unstable();
+        Ok(audience)
     }
 
     /// A message as the push engine receives it.
@@ -102,26 +159,37 @@ impl<'a> Log<'a> {
             Some(attachment) => (attachment.name.clone(), Some(attachment.kind())),
             None => (message.text().to_owned(), None),
         };
-        let Message { seq, entry, .. } = message;
+        let thread = message
+            .root
+            .map(|root| self.thread_audience(&message, root))
+            .transpose()?;
+        let Message { seq, entry, due, .. } = message;
         let mut timestamps = BTreeMap::from([(seq, entry.ts)]);
+        let mut ts_of = |seq| {
+            if let Some(ts) = timestamps.get(&seq) {
+                return Ok::<_, ApplyError>(*ts);
+            }
+            self.reads += 1;
+            // An edit follows its message, so it is retained too.
+            let ts = EntryStamp::read(self.view, &keys::entry(self.record.info.number, seq))?.ts;
+            timestamps.insert(seq, ts);
+            Ok(ts)
+        };
         let mut mentions = Vec::with_capacity(message.mentions.len());
         for (audience, seq) in message.mentions {
-            let ts = match timestamps.get(&seq) {
-                Some(ts) => *ts,
-                None => {
-                    self.reads += 1;
-                    // An edit follows its message, so it is retained too.
-                    EntryStamp::read(self.view, &keys::entry(self.record.info.number, seq))?.ts
-                }
-            };
-            timestamps.insert(seq, ts);
+            let ts = ts_of(seq)?;
             mentions.push(AddedMention { audience, seq, ts });
         }
+        let announced = (due != seq).then_some((due, ts_of(due)?));
+        let index = match announced {
+            Some(_) => EntryStamp::read(self.view, &keys::entry(self.record.info.number, due))?.index,
+            None => entry.index,
+        };
         let named_only = entry.is_thread_only();
         let options = entry.qualities.map(|options| *options).unwrap_or_default();
         Ok(Candidate {
             seq,
-            index: entry.index,
+            index,
             ts: entry.ts,
             sender: entry.sender,
             sender_number: entry.sender_number,
@@ -133,6 +201,8 @@ impl<'a> Log<'a> {
             excluded: message.excluded,
             named_only,
             attachment,
+            thread: thread.map(Box::new),
+            announced,
         })
     }
 }
@@ -140,18 +210,22 @@ impl<'a> Log<'a> {
 impl Message {
     /// Whether the entry `entry_seq`, which is this message or an edit of it, makes it due in rounds of a kind.
     pub(super) fn is_due(&self, entry_seq: Seq, kind: RoundKind) -> bool {
-        let is_new = entry_seq == self.seq;
+        let is_new = entry_seq == self.due;
         let is_targeted = self.entry.is_targeted();
+        let is_counted_reply = self.root.is_some();
         let adds_mention = |by_name: bool| {
             let mut mentions = self.mentions.iter();
             mentions
                 .any(|(audience, seq)| *seq == entry_seq && matches!(audience, Audience::User(_)) == by_name)
         };
         let is_due = match kind {
-            RoundKind::Named => (is_new && is_targeted) || adds_mention(true),
+            RoundKind::Named => {
+                (is_new && (is_targeted || (is_counted_reply && !self.is_direct))) || adds_mention(true)
+            }
             RoundKind::Wide => adds_mention(false),
             RoundKind::Ordinary => {
-                let is_for_all = !is_targeted && !self.entry.is_thread_only();
+                let is_for_all =
+                    !is_targeted && (!self.entry.is_thread_only() || (is_counted_reply && self.is_direct));
                 is_new && is_for_all && !self.mentions.contains_key(&Audience::Everybody)
             }
         };

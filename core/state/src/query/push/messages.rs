@@ -7,7 +7,7 @@ use throng_protocol::ids::{ChannelNumber, Seq};
 use throng_protocol::limits::NAME_BYTES_MAX;
 use throng_protocol::model::EntryKind;
 
-use super::entries::{Log, Message};
+use super::entries::{Log, Message, ThreadUsers};
 use crate::error::ApplyError;
 use crate::limits::{PUSH_MESSAGES_BYTES_MAX, PUSH_READS_PER_REQUEST_MAX, PUSH_READS_PER_VIEW_MAX};
 use crate::view::View;
@@ -22,6 +22,8 @@ pub struct PushMessages {
     pending: VecDeque<(ChannelNumber, MessageSelection)>,
     /// The messages so far of the first pending channel, if it was begun.
     current: Option<ChannelMessages>,
+    /// The users of its threads, which are read once per request.
+    thread_users: ThreadUsers,
     results: Vec<Option<ChannelMessages>>,
     reads: usize,
     bytes: usize,
@@ -42,6 +44,7 @@ impl PushMessages {
         Self {
             pending: channels.into(),
             current: None,
+            thread_users: ThreadUsers::new(),
             results: Vec::new(),
             reads: 0,
             bytes: 0,
@@ -55,12 +58,14 @@ impl PushMessages {
             let Some((channel, mut selection)) = self.pending.pop_front() else {
                 return Ok(false);
             };
+            let thread_users = std::mem::take(&mut self.thread_users);
             let Some(mut log) = Log::open(view, channel)? else {
                 self.current = None;
                 self.reads += 1;
                 self.results.push(None);
                 continue;
             };
+            log.thread_users = thread_users;
             let read = self.read(&mut log, &mut selection, reads_max)?;
             self.reads += log.reads;
             if read.next.is_none() {
@@ -68,6 +73,7 @@ impl PushMessages {
                 continue;
             }
             self.current = Some(read);
+            self.thread_users = log.thread_users;
             if is_at_limit(&selection) {
                 return Ok(false);
             }
@@ -166,5 +172,8 @@ fn examine(
 fn size(candidate: &Candidate) -> usize {
     let texts = candidate.sender.as_str().len() + candidate.content_type.len() + candidate.text.len();
     let mentions = candidate.mentions.len() * (NAME_BYTES_MAX + 3 * INTEGER_BYTES);
-    texts + mentions + (candidate.targets.len() + 7) * INTEGER_BYTES
+    let threads = candidate.thread.iter();
+    let users = threads.flat_map(|thread| thread.followers.iter().chain(&thread.readers));
+    let users: usize = users.map(|user| user.as_str().len() + 1).sum();
+    texts + mentions + users + (candidate.targets.len() + 12) * INTEGER_BYTES
 }

@@ -172,6 +172,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::React(command) => super::reactions::name(command),
         MessageCommand::Publish { .. } => "publish",
         MessageCommand::Pin(_) => "pin",
+        MessageCommand::UpdateThread(_) => "update thread",
         MessageCommand::Import(_) => "import",
         MessageCommand::Files(command) => super::files::name(command),
     }
@@ -475,6 +476,7 @@ fn message() -> [MessageCommand; 10] {
             change,
             note: Some(Box::new(note())),
             lock: Some(true),
+            notify: true,
         })
     };
     [
@@ -553,6 +555,7 @@ fn session() -> [SessionCommand; 10] {
                 generation: 1,
                 back: true,
                 inbox: Some((UserNumber(300), group("g"))),
+                head: Seq(301),
             }],
         },
         SessionCommand::ReadAll {

@@ -20,7 +20,7 @@ fn device() -> Device {
     let mut device = Device::new("fcm", "token");
     device.keys = Some(PushKeys::new("key", "auth"));
     device.language = "en".to_owned();
-    device.hide_previews = true;
+    (device.hide_previews, device.thread_badge) = (true, true);
     device
 }
 

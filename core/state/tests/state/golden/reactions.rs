@@ -6,8 +6,9 @@ use throng_protocol::model::{Annotations, ReactionAction, ThreadSummary};
 use throng_state::Command;
 use throng_state::command::{MessageCommand, ReactCommand};
 use throng_state::record::{
-    AnnotationsRecord, EventRecord, EventReference, IndexRecord, PinReference, ReactionCountEntry,
-    ReactionReference, ReactorRecord, ReplyRecord, ThreadRecord,
+    AnnotationsRecord, CountedReply, EventRecord, EventReference, IndexRecord, PinReference,
+    ReactionCountEntry, ReactionReference, ReactorRecord, ReplyRecord, ThreadMentionRecord, ThreadRecord,
+    UserThreadRecord,
 };
 
 use super::records::{Sample, of};
@@ -44,7 +45,8 @@ pub fn commands() -> impl Iterator<Item = Command> {
         MessageCommand::Append(reply),
         MessageCommand::Pin(pin(2, 300, true)),
     );
-    let others = [publish, reply, pin];
+    let update = MessageCommand::UpdateThread(crate::followed_threads::updating(2, 300, Some(true), 301));
+    let others = [publish, reply, pin, update];
     changes.into_iter().chain(others).map(Command::Message)
 }
 
@@ -59,7 +61,7 @@ pub fn annotations() -> Option<Box<Annotations>> {
     annotations.boxed()
 }
 
-pub fn records() -> [Sample; 7] {
+pub fn records() -> [Sample; 9] {
     let references = vec![EventReference::Pin(PinReference {
         kind: EventType::MessageUnpinned,
         channel: ChannelNumber(70_000),
@@ -108,7 +110,24 @@ pub fn records() -> [Sample; 7] {
         of(IndexRecord {}),
         ("EventRecord reaction".to_owned(), event),
         ("EventRecord pin".to_owned(), pin_event),
-        of(ReplyRecord { inbox }),
+        of(ReplyRecord {
+            inbox,
+            counted: Some(CountedReply {
+                sender: UserNumber(300),
+                is_thread_only: true,
+            }),
+        }),
         of(ThreadRecord { root: Seq(300) }),
+        of(UserThreadRecord {
+            follows: Some(true),
+            is_participant: true,
+            since: Seq(300),
+            read: Seq(301),
+            index: 302,
+        }),
+        of(ThreadMentionRecord {
+            root: Seq(300),
+            as_of: 301,
+        }),
     ]
 }

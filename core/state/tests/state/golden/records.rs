@@ -415,6 +415,7 @@ fn of_messages() -> Vec<Sample> {
         },
         edits: 304,
         extension_changes: 305,
+        announced: Seq(301),
     };
     let named = |name: &str, (record, encode): Sample| -> Sample { (format!("{record} {name}"), encode) };
     let mut all = vec![
@@ -502,6 +503,7 @@ fn of_users() -> Vec<Sample> {
             generation: 2,
             back: 70,
             changed: 301,
+            head: Seq(301),
         }),
         of(ReadAllRecord {
             shards: vec![(ShardId(101), 300)],

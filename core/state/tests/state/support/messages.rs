@@ -143,6 +143,7 @@ pub fn changing(by: AppendMessage, target: Position, change: StoredChange) -> Ch
         change,
         note: None,
         lock: None,
+        notify: false,
     }
 }
 

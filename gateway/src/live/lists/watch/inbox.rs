@@ -69,7 +69,7 @@ impl Watch {
         state.inbox = InboxProgress::Following(version.max(announced));
         drop(state);
         if announced > version {
-            self.request_refetch(Cause::Message);
+            self.add_notice(Cause::Message, None, true);
         }
     }
 
@@ -90,6 +90,9 @@ impl Watch {
         };
         if change.after > last_version {
             return self.request_refetch(Cause::Resync);
+        }
+        for row in change.rows.iter().filter(|row| may_change_threads(row)) {
+            self.request_threads(Cause::Message, Some((&row.channel.group, &row.channel.name)));
         }
         // The user's own changes have their own notifications.
         for row in change.rows.iter().filter(|row| row.reference.is_some()) {
@@ -116,6 +119,25 @@ impl Watch {
             }
         }
     }
+}
+
+/// Whether a change may affect the user's threads in its channel.
+fn may_change_threads(row: &ChangedRow<'_>) -> bool {
+    // A removed reply no longer shows its root.
+    let may_be_reply = |entry: &Entry| match entry.kind {
+        EntryKind::Expand | EntryKind::Quoted => false,
+        _ => {
+            entry.hole != Hole::None
+                || entry
+                    .annotations
+                    .as_ref()
+                    .is_some_and(|extra| extra.thread_root.is_some())
+        }
+    };
+    row.reference.is_some_and(|reference| {
+        let is_plain = reference.state == InboxState::Active && !row.is_new && row.is_complete();
+        !is_plain || row.has_other_changes() || row.entries().any(may_be_reply)
+    })
 }
 
 /// The personal update of a row; `None` unless the entries alone determine it.

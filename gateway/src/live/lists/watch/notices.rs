@@ -30,16 +30,33 @@ pub(super) struct Notice {
     ticket: Option<Ticket>,
 }
 
-impl Notice {
-    /// Adds a channel, or the whole list.
-    fn add_channel(&mut self, channel: Option<ChannelName>) {
-        match channel {
-            Some(channel) if self.is_full_list() || self.channels.contains(&channel) => {}
-            Some(channel) if self.channels.len() < LIST_NAMED_MAX => self.channels.push(channel),
-            _ => self.channels = Vec::new(),
+/// Adds a channel, or all, to those that a notice names. Without names, it covers all.
+fn add_channel(channels: &mut Vec<ChannelName>, channel: Option<ChannelName>) {
+    match channel {
+        Some(channel) if channels.is_empty() || channels.contains(&channel) => {}
+        Some(channel) if channels.len() < LIST_NAMED_MAX => channels.push(channel),
+        _ => *channels = Vec::new(),
+    }
+}
+
+/// The channels of a session's pending `ThreadsChanged`, if there is one. It is sent with the next `ListChanged`.
+#[derive(Debug, Default)]
+pub(super) struct ThreadNotice(Option<Vec<ChannelName>>);
+
+impl ThreadNotice {
+    pub fn add(&mut self, channel: Option<ChannelName>) {
+        match &mut self.0 {
+            Some(channels) => add_channel(channels, channel),
+            None => self.0 = Some(channel.into_iter().collect()),
         }
     }
 
+    pub fn take(&mut self) -> Option<Vec<ChannelName>> {
+        self.0.take()
+    }
+}
+
+impl Notice {
     fn is_full_list(&self) -> bool {
         self.channels.is_empty()
     }
@@ -59,7 +76,7 @@ impl Notices {
         };
         let is_new = pending.is_none();
         match pending {
-            Some(notice) => notice.add_channel(channel),
+            Some(notice) => add_channel(&mut notice.channels, channel),
             None => {
                 *pending = Some(Box::new(Notice {
                     cause,
@@ -103,7 +120,7 @@ impl Notices {
             return personal;
         };
         let named = personal.into_iter().flat_map(|notice| notice.channels);
-        named.for_each(|channel| mass.add_channel(Some(channel)));
+        named.for_each(|channel| add_channel(&mut mass.channels, Some(channel)));
         Some(mass)
     }
 }

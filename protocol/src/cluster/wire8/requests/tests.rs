@@ -213,6 +213,7 @@ fn requests() -> Vec<Request> {
             target: from,
             change: Change::Recall.into(),
             lock: None,
+            notify: false,
             note: Note::default(),
         })
         .to(shard),
