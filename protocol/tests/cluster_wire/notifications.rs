@@ -17,6 +17,7 @@ pub fn add(samples: &mut Samples) {
     let mut device = Device::new("fcm", "0123456789abcdef");
     device.keys = Some(PushKeys::new(vec![4, 1], vec![2]));
     (device.language, device.hide_previews) = ("en".to_owned(), true);
+    device.thread_badge = true;
     let devices = vec![device.to_listed(name.clone(), 7)];
     let operations = vec![
         DeviceOperation::Register {

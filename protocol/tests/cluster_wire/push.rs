@@ -3,7 +3,7 @@
 use throng_protocol::cluster::push::*;
 use throng_protocol::cluster::{ReplyResult, decode_reply, encode_reply};
 use throng_protocol::device::Device;
-use throng_protocol::ids::{DeviceId, NodeId, Seq, ShardId, Ts};
+use throng_protocol::ids::{DeviceId, NodeId, Seq, ShardId, Ts, UserId};
 use throng_protocol::notify::{EffectiveLevel, LocalTime, NotifyLevel, NotifyRule};
 use throng_protocol::push::*;
 
@@ -33,7 +33,9 @@ fn phone() -> DeviceId {
 }
 
 fn device() -> Device {
-    Device::new(provider(), "0123456789abcdef")
+    let mut device = Device::new(provider(), "0123456789abcdef");
+    device.thread_badge = true;
+    device
 }
 
 fn audiences() -> Vec<Audience> {
@@ -231,6 +233,13 @@ fn messages() -> ChannelMessages {
         excluded: Some(excluded),
         named_only: false,
         attachment: None,
+        thread: Some(Box::new(ThreadAudience {
+            root: Seq(4),
+            is_direct: true,
+            followers: vec![user()],
+            readers: vec![UserId::new("bob").expect("valid")],
+        })),
+        announced: Some((Seq(10), Ts(11))),
     };
     let exclusions = [Exclusion::Removed, Exclusion::Silent, Exclusion::Uncounted];
     ChannelMessages {

@@ -512,6 +512,7 @@ fn sessions() -> Vec<Reply> {
         hidden_last: vec![Seq(6)],
         kept,
         changed: 19,
+        head_when_read: Seq(450),
     };
     vec![
         Reply::Hidden {
@@ -650,6 +651,7 @@ fn group_update(last: Option<LastMessage>) -> GroupUpdate {
         entries: vec![entry],
         last,
         ask: [22].into(),
+        threads: [23].into(),
         ..ChannelUpdate::empty(channel(), ChannelNumber(6), EPOCH, Seq(500))
     };
     let kinds = [
@@ -715,6 +717,7 @@ fn unread_counts() -> Vec<UnreadResult> {
         mentions: 4,
         last,
         named: 2,
+        threads: vec![super::threads::unread()],
     };
     vec![
         UnreadResult::Closed,

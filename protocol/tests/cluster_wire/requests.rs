@@ -404,6 +404,12 @@ fn channels() -> Vec<ChannelRequest> {
             direction: Direction::Before,
             skip_replies: true,
         },
+        ChannelRequest::CompactPage {
+            anchor: Anchor::Seq(to),
+            direction: Direction::Before,
+            limit: 50,
+            grant: Some(grant()),
+        },
         ChannelRequest::Stretch {
             epoch: EPOCH,
             from: since,
@@ -419,9 +425,10 @@ fn noted_changes() -> Vec<ShardRequest> {
             return None;
         };
         match change.change.said {
+            Change::Modify { .. } => change.notify = true,
             Change::Delete => change.note = note(),
             Change::Expand { .. } => change.lock = Some(true),
-            _ => return None,
+            Change::Recall => return None,
         }
         Some(ShardRequest::Change(change))
     };
@@ -449,6 +456,7 @@ fn writes() -> Vec<ShardRequest> {
             target: POSITION,
             change,
             lock: None,
+            notify: false,
             note: Note::default(),
         })
     };
@@ -459,15 +467,6 @@ fn writes() -> Vec<ShardRequest> {
     let expand = Change::Expand {
         set: expansion(),
         remove: vec!["old".into()],
-    };
-    let read = UserRead {
-        app: app(),
-        user: user(),
-        number: NUMBER,
-        channel: CHANNEL,
-        read: READ,
-        back: true,
-        name: Some((group(), channel())),
     };
     vec![
         append(Requester::Member(grant()), qualities()),
@@ -492,12 +491,34 @@ fn writes() -> Vec<ShardRequest> {
             content: signal_content(),
             is_copy: true,
         }),
-        ShardRequest::Read { reads: vec![read] },
+        ShardRequest::Read { reads: vec![read()] },
         ShardRequest::Listed { users: vec![NUMBER] },
         ShardRequest::Reacted {
             notices: super::reactions::notices(),
         },
+        ShardRequest::RowChanged(row_change()),
     ]
+}
+
+fn read() -> UserRead {
+    UserRead {
+        app: app(),
+        user: user(),
+        number: NUMBER,
+        channel: CHANNEL,
+        read: READ,
+        back: true,
+        name: Some((group(), channel())),
+        head: Seq(450),
+    }
+}
+
+fn row_change() -> RowChange {
+    RowChange {
+        user: NUMBER,
+        channel: (group(), channel()),
+        read: None,
+    }
 }
 
 fn unread_ask() -> UnreadQuery {
@@ -512,6 +533,9 @@ fn unread_ask() -> UnreadQuery {
         hidden_last: vec![Seq(6)],
         known: 7,
         last: false,
+        threads: true,
+        threads_all: 302,
+        head_when_read: Seq(450),
     }
 }
 

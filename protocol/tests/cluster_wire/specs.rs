@@ -192,7 +192,7 @@ fn as_app(request: &mut Request) {
         | Request::Profile(P::SetUser { by, .. } | P::Group { by, .. } | P::SetHeading { by, .. })
         | Request::Notify(N::Defaults { by, .. } | N::SetDefault { by, .. }) => *by = None,
         Request::Channel {
-            request: C::Expansion { grant, .. } | C::Messages { grant, .. },
+            request: C::Expansion { grant, .. } | C::Messages { grant, .. } | C::CompactPage { grant, .. },
             ..
         } => *grant = None,
         Request::Shard {
