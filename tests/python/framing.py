@@ -51,6 +51,7 @@ SANCTION_REASON_BYTES_MAX = 512
 REACTIONS_MAX = 50
 REACTORS_LISTED_MAX = 100
 RECEIPTS_MAX = 500
+THREADS_PER_PAGE_MAX = 500
 ATTACHMENTS_MAX = 10
 # The limits of the lists and texts of §5.20, in items or bytes.
 FILE_LIMITS = {"attachments": ATTACHMENTS_MAX, "files": 2 * ATTACHMENTS_MAX, "headers": 8, "media_type": 127, "url": 8_192, "value": 8_192}
@@ -69,6 +70,7 @@ REQUESTS = {
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
     "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
     "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts", "PrepareUpload", "ReadFiles", "Search",
+    "UpdateThread", "ReadThreads",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -250,8 +252,8 @@ def check(schema, name: str, fields: dict):
             for table in (told, *rows):
                 for field in notification_fields.out_of_range(table):
                     refuse("invalid_field", field)
-    if name in ("ReadList", "ListChanged"):
-        names = fields["only" if name == "ReadList" else "channels"]
+    if name in ("ReadList", "ListChanged", "ReadThreads", "ThreadsChanged"):
+        names = fields["only" if "only" in fields else "channels"]
         if len(names) > listing.NAMED_MAX:
             refuse("invalid_field", "too many channels")
         for named in names:
@@ -276,7 +278,7 @@ def check(schema, name: str, fields: dict):
             refuse("invalid_field", "groups")
         if any(later <= earlier for earlier, later in zip(names, names[1:])):
             refuse("invalid_field", "names do not ascend")
-    if name in ("ReadGroups", "ReadTotals") and fields["after_name"]:
+    if name in ("ReadGroups", "ReadTotals", "ReadThreads") and fields["after_name"]:
         _check_name("after_name", fields["after_name"], refuse)
     if name == "Groups":
         for group in fields["groups"]:
@@ -398,6 +400,10 @@ def _check_threads(name: str, fields: dict, refuse: Callable[[str, str], None]) 
         named = {fields["root_epoch"] != 0, fields["root_seq"] != "0"}
         if not 1 <= fields["index"] <= 3 or named != {fields["index"] == 1}:
             refuse("invalid_field", "index")
+    if name == "UpdateThread" and fields["follow"] > 2:
+        refuse("invalid_field", "follow")
+    if name == "Threads" and (len(fields["threads"]) > THREADS_PER_PAGE_MAX or (fields["next"] and not _is_name(fields["next"]))):
+        refuse("invalid_field", "threads or next")
     if len(fields.get("receipts", [])) > RECEIPTS_MAX * (2 if name == "ReceiptsChanged" else 1):
         refuse("invalid_field", "receipts")
     if name == "ShareReceipts" and fields["change"] > 2:

@@ -6,6 +6,7 @@ stretches that the vectors name are read off that.
 
 MESSAGE, MODIFY = 1, 2
 RETENTION = 3
+TS_COUNTER_BITS = 16
 BLOCK_ENTRIES = 300
 ABSENCE_ENTRIES_MAX = 300
 
@@ -99,10 +100,14 @@ class Timeline:
             left = of_qualities(held["qualities"], lambda name: name in ("uncounted", "targets"))
             held.update(hole=change["hole"], body="", keys=[], values=[], qualities=left)
             return
-        if change["kind"] == MODIFY:
+        is_superseded = not change["body"] and int(change["edited_ms"]) > int(change["ts"]) >> TS_COUNTER_BITS
+        if change["kind"] == MODIFY and not is_superseded:
             others = of_qualities(held["qualities"], lambda name: not name.startswith("mention"))
             mentions = of_qualities(change["qualities"], lambda name: name.startswith("mention"))
-            held.update(body=change["body"], qualities=either(others, mentions))
+            held.update(qualities=either(others, mentions))
+            is_superseded = int(change["edited_ms"]) > int(change["ts"]) >> 16
+            if change["body"] or not is_superseded:  # CH-5.2-M17
+                held.update(body=change["body"])
         pairs = dict(zip(held["keys"], held["values"])) | dict(zip(change["keys"], change["values"]))
         kept = sorted((key for key in pairs if key not in change["removed"]), key=str.encode)
         held.update(keys=kept, values=[pairs[key] for key in kept])

@@ -39,6 +39,8 @@ pub fn samples() -> Vec<Sample> {
     let listed = |devices| Devices { request, devices }.into();
     let remove = |name| RemoveDevice { request, name }.into();
     let activity = |active| SetActivity { request, active }.into();
+    let mut with_threads = browser();
+    with_threads.thread_badge = true;
     let both = vec![
         browser().to_listed(name("laptop"), 1 << 40),
         Device::default().to_listed(name("tv"), 1),
@@ -50,6 +52,7 @@ pub fn samples() -> Vec<Sample> {
             register(None, Device::new("apns", "ab12".repeat(16))),
         ),
         ("register_without_push", register(None, Device::default())),
+        ("register_with_a_thread_badge", register(None, with_threads)),
         ("read_devices", ReadDevices { request }.into()),
         ("read_devices_late", ReadDevices { request: 1 << 40 }.into()),
         ("devices", listed(both)),
@@ -78,7 +81,7 @@ pub fn fields(message: &Message) -> Option<Json> {
             "provider": device.provider, "token": device.token.expose(),
             "p256dh": hex(device.keys.as_ref().map_or(&[][..], |keys| &keys.p256dh)),
             "auth": hex(device.keys.as_ref().map_or(&[][..], |keys| &keys.auth)),
-            "language": device.language, "hide_previews": device.hide_previews,
+            "language": device.language, "hide_previews": device.hide_previews, "thread_badge": device.thread_badge,
         }),
         Message::ReadDevices(m) => json!({"request": long(m.request)}),
         Message::Devices(m) => {

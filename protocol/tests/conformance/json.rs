@@ -234,6 +234,7 @@ fn reading(message: &Message) -> Option<Value> {
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),
             "anchor": long(m.anchor.0), "limit": m.limit, "ts": long(m.ts.0),
             "skip_publications": m.skip_publications, "skip_replies": m.skip_replies, "skip_removed": m.skip_removed,
+            "skip_superseded": m.skip_superseded,
             "direction": match m.direction { Direction::After => "After", Direction::Before => "Before" },
         }),
         Message::Page(m) => json!({

@@ -491,17 +491,18 @@ fn kept() -> Vec<Sample> {
     ]
 }
 
+pub fn channel_names(names: &[ChannelName]) -> Json {
+    let name = |(group, channel): &ChannelName| json!({"group": group, "channel": channel});
+    names.iter().map(name).collect()
+}
+
 pub fn fields(message: &Message) -> Option<Json> {
-    let names = |names: &[ChannelName]| -> Json {
-        let name = |(group, channel): &ChannelName| json!({"group": group, "channel": channel});
-        names.iter().map(name).collect()
-    };
     Some(match message {
         Message::ReadList(m) => json!({
             "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles, "levels": m.levels,
-            "personal": m.personal, "only": names(&m.only), "partial": m.partial, "inbox": m.inbox,
+            "personal": m.personal, "only": channel_names(&m.only), "partial": m.partial, "inbox": m.inbox,
         }),
-        Message::ListChanged(m) => json!({"channels": names(&m.channels)}),
+        Message::ListChanged(m) => json!({"channels": channel_names(&m.channels)}),
         Message::List(m) => {
             let listed = |listed: &ListGroup| {
                 let level = Some(listed.level).filter(|level| *level != EffectiveLevel::default());

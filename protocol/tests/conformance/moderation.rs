@@ -66,7 +66,7 @@ fn of_cluster_version_5() -> Vec<Sample> {
     }];
     let history = History {
         request, group: group(), channel: channel(), anchor: Seq(42), direction: Direction::After, limit: 0, ts: Ts(0),
-        skip_publications: false, skip_replies: false, skip_removed: true,
+        skip_publications: false, skip_replies: false, skip_removed: true, skip_superseded: false,
     };
     vec![
         ("kick_with_a_reason", Kick { request, group: group(), user: user("bob"), reason: reason() }.into()),

@@ -541,6 +541,7 @@ fn pages() -> Vec<Sample> {
         skip_publications: direction == Direction::Before && anchor > 0,
         skip_replies: false,
         skip_removed: false,
+        skip_superseded: false,
     };
     let history_by_ts = History {
         ts: Ts::from_millis(TIME_MS),

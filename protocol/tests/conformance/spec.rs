@@ -169,6 +169,7 @@ fn the_limit_table_matches_the_constants() {
         ("REACTIONS_MAX", long(limits::REACTIONS_MAX)),
         ("REACTORS_LISTED_MAX", long(limits::REACTORS_LISTED_MAX)),
         ("PINS_MAX", long(limits::PINS_MAX)),
+        ("THREADS_PER_PAGE_MAX", long(limits::THREADS_PER_PAGE_MAX)),
         ("RECEIPTS_MAX", long(limits::RECEIPTS_MAX)),
         ("RECEIPT_WATCHES_MAX", long(limits::RECEIPT_WATCHES_MAX)),
         ("ATTACHMENTS_MAX", long(limits::ATTACHMENTS_MAX)),
