@@ -12,6 +12,7 @@ pub const SERVER: &[&[Rewrite]] = &[
     crate::server::cases::messaging::files::FAULTS,
     crate::server::cases::messaging::search::FAULTS,
     crate::server::cases::user_state::receipts::FAULTS,
+    crate::server::cases::user_state::threads::FAULTS,
     crate::server::cases::bans::FAULTS,
     crate::server::cases::reports::FAULTS,
     crate::server::cases::filtering::FAULTS,

@@ -146,6 +146,8 @@ fn shorten_page(frame: &mut Frame, wire: &mut Wire<'_>) {
         .iter()
         .find(|request| request.u64("request") == frame.u64("request"))
     {
+        // The cut could separate a message from its edits without bodies.
+        Some(request) if request.bool("skip_superseded") => {}
         Some(request) if request["direction"] == "Before" => {
             frame.list_mut("entries").drain(..cut);
             frame.set("prev", seqs[cut - 1]);

@@ -3,7 +3,7 @@ use super::view::{
     DELETE, EXPAND, MODIFY, RECALL, assert_gone, change, converges, forward, is_current, message, open,
     open_with_gap, post, post_after, scroll, showing, skip,
 };
-use super::{Named, add, case_name, decimal, frame_of, latest, reaches, vectors};
+use super::{Named, add, case_name, decimal, frame_of, latest, reaches, requires, vectors};
 use crate::client::{EPOCH, Edge, NUMBER, entry};
 use crate::prelude::*;
 
@@ -33,6 +33,7 @@ const CASES: &[Named] = &[
         assert_gone(e, &overtake_page(e, DELETE, 5)?, 5)
     }),
     ("CH-5.2-M12/late-edit-after-a-recall", late_edit),
+    ("CH-5.2-M17/superseded-edit-keeps-the-body", superseded_edit),
     ("CH-5.3-M7/fetches-listed-blocks", |e| revalidates_blocks(e, 3)),
     ("CH-5.3-M7/continues-after-through", |e| revalidates_blocks(e, 1)),
     ("QU-5.4-M4/recall-clears-cached-options", |e| {
@@ -219,6 +220,40 @@ fn waits_for_earlier_changes(e: &Edge) -> Check {
         THIS,
         message(&converges(e)?, 1),
         table! { text: "new", expansion: table! { k: "v" } },
+    )
+}
+
+/// The edit 3 is skipped, and loaded without a body after the edit 6, which has not arrived yet.
+fn superseded_edit(e: &Edge) -> Check {
+    open(e, 2)?;
+    for read in ["Changes", "ReadMessages", "History"] {
+        e.hold(read);
+    }
+    change(e, MODIFY, 2, "first");
+    e.channel().grow(4);
+    skip(
+        e,
+        2,
+        frame!(Skipped {
+            messages: 1,
+            changed: [2]
+        }),
+    )?;
+    post(e)?;
+    change(e, MODIFY, 2, "second");
+    let edit = e.channel().entries[&3].clone();
+    let edited_ms = (edit.u64("ts") >> 16) + 1;
+    e.channel()
+        .insert(edit.with("body", "").with("edited_ms", edited_ms));
+    e.channel().page_entries_max = 3;
+    let (request, page) = scroll(e)?;
+    e.reply(&request, page);
+    requires(e, &["History"], "skip_superseded")?;
+    let view = showing(e, 4)?;
+    e.check(
+        THIS,
+        message(&view, 2)["text"] != "",
+        "the message has lost its body",
     )
 }
 

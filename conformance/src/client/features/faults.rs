@@ -47,6 +47,11 @@ pub const FAULTS: &[Rewrite] = &[
             }
         },
     ),
+    Rewrite::fault(
+        "CH-5.2-M17/",
+        "takes an omitted body for an empty one",
+        |frame, _| set_each(frame, "Page", "entries", "edited_ms", 0),
+    ),
     Rewrite::fault("AN-5.15-M5/", "ignores the edit time", |frame, _| {
         set_each(frame, "Deliver", "entries", "edited_ms", 0)
     }),

@@ -171,6 +171,7 @@ pub fn channel_requests() -> Vec<(&'static str, Frame)> {
         ("read-own-reactions", frame!(ReadOwnReactions { seqs: [1] })),
         ("pin-message", frame!(PinMessage { epoch: 1, seq: 1 })),
         ("read-indexed", frame!(ReadIndexed { index: 3 })),
+        ("update-thread", frame!(UpdateThread { follow: 1 })),
         ("read-receipts", frame!(ReadReceipts)),
         ("prepare-upload", super::messaging::files::prepare("a/b")),
         ("read-files", frame!(ReadFiles { epoch: 1, seq: 1 })),

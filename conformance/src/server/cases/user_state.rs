@@ -1,4 +1,4 @@
-//! Cases about the state that a cluster keeps per user: SPEC §5.9 to §5.12, §6.10 and §6.11.
+//! Cases about the state that a cluster keeps per user: SPEC §5.9 to §5.12, §5.17, §6.10 and §6.11.
 use crate::case::Cases;
 
 mod capped;
@@ -15,6 +15,7 @@ mod partial;
 pub mod receipts;
 mod replica;
 mod scene;
+pub mod threads;
 mod unread;
 
 pub use faults::FAULTS;
@@ -30,5 +31,6 @@ pub fn cases(cases: &mut Cases) {
     online::cases(cases);
     partial::cases(cases);
     receipts::cases(cases);
+    threads::cases(cases);
     unread::cases(cases);
 }

@@ -119,6 +119,11 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("SY-6.4-M9/", "no run is skipped", |frame, _| {
         set(frame, "History", "skip_removed", false)
     }),
+    Rewrite::fault(
+        "SY-6.4-M10/",
+        "every reader loses superseded bodies",
+        |frame, _| set(frame, "History", "skip_superseded", true),
+    ),
 ];
 
 pub fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {

@@ -18,6 +18,8 @@ pub fn cases(cases: &mut Cases) {
         "SY-6.4-M8" sync_ignores_the_epoch;
         "SY-6.4-M8" sync_from_the_head_on_is_empty;
         "SY-6.4-M9" removed_run_is_skipped;
+        "SY-6.4-M10" needed_bodies_are_kept;
+        "SY-6.4-S2" edited_body_is_sent_once;
     }
 }
 
@@ -167,6 +169,54 @@ fn sync_from_the_head_on_is_empty(t: &Scene) -> Check {
             frame!(Sync { epoch, seq }),
             table! { epoch: own, prev: 1, head: 1, entries: EMPTY },
         )?;
+    }
+    Ok(())
+}
+
+/// Sends a message, and edits it into the returned body with the seqs 2 to 11.
+fn edit_often(t: &Scene) -> Check<String> {
+    let (message, body) = (t.post()?, "x".repeat(6000));
+    for _ in 0..10 {
+        // Only an edit in a later millisecond supersedes another.
+        t.pause(Duration::from_millis(2));
+        t.ok(t.modify(&message, &body))?;
+    }
+    Ok(body)
+}
+
+fn needed_bodies_are_kept(t: &Scene) -> Check {
+    let body = edit_often(t)?;
+    // Each page is read without the flag afterwards, so that a cache cannot pass the omissions on.
+    for skip_superseded in [true, false] {
+        for request in [before(0), frame!(History), frame!(History { anchor: 8 })] {
+            let page = t.accepts(request.with("skip_superseded", skip_superseded))?;
+            for entry in page.list("entries") {
+                let seq = entry.u64("seq");
+                let is_superseded = entry.u64("edited_ms") > entry.u64("ts") >> 16;
+                let may_omit = skip_superseded && seq > 1 && (is_superseded || page.seqs().contains(&1));
+                let holds = entry["body"] == body || may_omit && entry["body"] == "";
+                t.check(THIS, holds, format_args!("entry {seq} lacks its body"))?;
+                t.equal(THIS, "the target", &entry["target"], u64::from(seq > 1))?;
+                t.check(THIS, entry.bool("edited_ms"), "an entry lacks `edited_ms`")?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn edited_body_is_sent_once(t: &Scene) -> Check {
+    edit_often(t)?;
+    for (request, first, with_body) in [(before(0), 1, 1), (frame!(History { anchor: 1 }), 2, 11)] {
+        let page = t.accepts(request.with("skip_superseded", true))?;
+        t.equal(
+            THIS,
+            "the page's seqs",
+            page.seqs(),
+            Vec::from_iter(first..=11_u64),
+        )?;
+        let bodies = page.list("entries").iter().filter(|entry| entry["body"] != "");
+        let seqs = Vec::from_iter(bodies.map(|entry| &entry["seq"]));
+        t.equal(THIS, "the entries with a body", seqs, [with_body])?;
     }
     Ok(())
 }

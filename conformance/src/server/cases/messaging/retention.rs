@@ -21,7 +21,7 @@ pub fn cases(cases: &mut Cases) {
 }
 
 /// Appends just over `RETAINED_BYTES`, and returns the first seq: retention will remove the log through it.
-fn overflow(t: &Scene) -> Check<u64> {
+pub fn overflow(t: &Scene) -> Check<u64> {
     let size = t.owner.welcome.u64("body_bytes_max").clamp(1, LARGE_BODY_BYTES);
     let body = "x".repeat(size as usize);
     let first = t.owner.post(&t.room, &body)?;
@@ -32,7 +32,7 @@ fn overflow(t: &Scene) -> Check<u64> {
 }
 
 /// Enables retention, waits until it has removed `last`, and returns the oldest retained seq.
-fn remove_through(t: &Scene, last: u64) -> Check<u64> {
+pub fn remove_through(t: &Scene, last: u64) -> Check<u64> {
     t.arrange(
         "set_retention",
         json!({ "channel": t.room.channel, "max_bytes": RETAINED_BYTES }),

@@ -1,7 +1,8 @@
 //! Threads (§5.17) and pinned messages (§5.18). Publications take seqs at any time, so the cases compare with acks.
 use super::faults::{set, set_in_entries};
 use super::mentions::follow;
-use super::{DELETE, EMPTY, RECALL, Scene, column, names, other_epoch, quoting};
+use super::retention::{overflow, remove_through};
+use super::{DELETE, EMPTY, EXPAND, MESSAGE, RECALL, Scene, column, names, other_epoch, quoting};
 use crate::prelude::*;
 use crate::server::cases::groups::{pipeline, sorted};
 
@@ -16,6 +17,8 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("TH-5.17-M5/", "the summary has no time", |frame, _| set_in_entries(frame, "last_reply_ms", 0)),
     Rewrite::fault("TH-5.17-M6/", "there is only one page", |frame, _| set(frame, "Page", "prev", 0)),
     Rewrite::fault("TH-5.17-M7/", "no reply is skipped", |frame, _| set(frame, "History", "skip_replies", false)),
+    Rewrite::fault("TH-5.17-M9/", "the summary loses its last reply", |frame, _| set_in_entries(frame, "last_reply", 0)),
+    Rewrite::fault("TH-5.17-M10/", "an expired root looks recalled", |frame, _| set_in_entries(frame, "hole", 1)),
     Rewrite::fault("PN-5.18-M1/", "unpinning pins", |frame, _| set(frame, "PinMessage", "pinned", true)),
     Rewrite::fault("PN-5.18-M2/channel", "there is no limit", |frame, _| set(frame, "PinMessage", "pinned", false)),
 ];
@@ -29,6 +32,8 @@ pub fn cases(cases: &mut Cases) {
         "TH-5.17-M5" summary_follows_replies_and_recalls;
         "TH-5.17-M6" indexes_page_by_their_keys;
         "TH-5.17-M7" history_skips_replies;
+        "TH-5.17-M9" removed_root_keeps_its_summary.also(&["TH-5.17-M5", "SY-6.4-M9"]);
+        "TH-5.17-M10" expired_root_stays_in_the_index.slow();
         "PN-5.18-M1" pinning_is_idempotent;
         "PN-5.18-M2" pin_needs_a_plain_message_and_rights;
         "PN-5.18-M2" channel_holds_100_pins.also(&["TH-5.17-M6"]);
@@ -115,11 +120,9 @@ fn repeat_outlives_the_root(t: &Scene) -> Check {
     let (root, other) = (root(t)?, t.post()?);
     let request = reply(t, &root);
     let first = t.ok(request.clone())?;
-    published(t, &root, 1)?;
     t.ok(t.room.change(RECALL, &root))?;
     t.repeats(&t.owner, request.clone(), &first)?;
     t.rejects(request.with("thread_seq", &other["seq"]), "idempotency_conflict")?;
-    lists(t, "TH-5.17-M6", frame!(ReadIndexed { index: THREADS }), &[])?;
     lists(t, "TH-5.17-M6", replies(&root), &[&first])
 }
 
@@ -177,6 +180,44 @@ fn history_skips_replies(t: &Scene) -> Check {
     let request = request.with("direction", "Before").with("skip_replies", true);
     let entries = [table! { seq: shown["seq"] }];
     t.responds(request.with("skip_publications", true), table! { entries })
+}
+
+fn removed_root_keeps_its_summary(t: &Scene) -> Check {
+    let (older, root, threads) = (root(t)?, t.post()?, frame!(ReadIndexed { index: THREADS }));
+    t.ok(t.room.change(DELETE, &older))?;
+    t.ok(t.modify(&root, "new"))?;
+    let (first, second) = (t.ok(reply(t, &root))?, t.ok(reply(t, &root))?);
+    published(t, &root, 2)?;
+    // An edge may cache these entries.
+    t.owner.history(&t.room)?;
+    let anchor = t.ok(t.room.change(DELETE, &root))?.u64("seq");
+    let request = frame!(History { anchor, limit: 1 }).with("direction", "Before");
+    let page = t.ok(request.with("skip_replies", true).with("skip_removed", true))?;
+    t.equal("SY-6.4-M9", "the page after the run", page.seqs(), [&root["seq"]])?;
+    for (last, replies) in [(&second, 2), (&first, 1)] {
+        let expected = table! { hole: 2, replies, last_reply: last["seq"], edited_ms: 0 };
+        t.fields(THIS, &published(t, &root, replies)?, expected.clone())?;
+        let log = t.owner.history(&t.room)?;
+        let publication = log.iter().rfind(|entry| entry["kind"] == EXPAND);
+        for entry in [log.get(1), publication] {
+            t.fields(THIS, entry.unwrap_or(&Value::Null), expected.clone())?;
+        }
+        lists(t, THIS, threads.clone(), &[&root])?;
+        t.ok(t.room.change(RECALL, last))?;
+    }
+    published(t, &root, 0)?;
+    lists(t, THIS, threads, &[])
+}
+
+fn expired_root_stays_in_the_index(t: &Scene) -> Check {
+    let (root, last) = (root(t)?, overflow(t)?);
+    let ack = t.ok(reply(t, &root))?;
+    published(t, &root, 1)?;
+    remove_through(t, last)?;
+    let entry = table! { seq: root["seq"], kind: MESSAGE, hole: 3, sender: "-", body: "" };
+    let entries = [entry.with("replies", 1).with("last_reply", &ack["seq"])];
+    t.responds(frame!(ReadIndexed { index: THREADS }), table! { entries })?;
+    lists(t, THIS, replies(&root), &[&ack])
 }
 
 fn pinning_is_idempotent(t: &Scene) -> Check {
