@@ -28,6 +28,7 @@
 
 mod annotations;
 mod backlog;
+mod edits;
 mod eviction;
 mod indexes;
 mod ranges;
@@ -42,7 +43,9 @@ use crate::model::ids::{Epoch, Seq};
 use crate::model::{Annotations, EntryKind, Hole, MessageIndex};
 use crate::util::vec_map::VecMap;
 
-use annotations::{MessageExtras, entry_annotations, is_publication, replaces_annotations};
+use annotations::{
+    MessageExtras, entry_annotations, is_publication, placeholder_summary, replaces_annotations,
+};
 use ranges::RangeState;
 use skips::SkippedRange;
 
@@ -50,6 +53,8 @@ use skips::SkippedRange;
 pub use crate::compat::client_timeline::*;
 pub use annotations::AnnotatedEntry;
 pub use backlog::{Gap, Row, starts_at_head};
+#[doc(hidden)]
+pub use edits::complete_edits;
 pub use ranges::{LoadedRange, LoadedRanges};
 pub use reactions::ReactionView;
 pub use skips::Skip;
@@ -255,7 +260,7 @@ impl Timeline {
             return;
         }
         let cached = self.messages.get_mut(&seq);
-        let is_hole = entry.hole != 0 || cached.as_ref().is_some_and(|cached| cached.hole != 0);
+        let was_hole = cached.as_ref().is_some_and(|cached| cached.hole != 0);
         let version = cached.as_ref().map(|cached| cached.version);
         match cached {
             // A hole is permanent: a copy that was read earlier must not restore the content.
@@ -266,16 +271,14 @@ impl Timeline {
             _ => drop(self.messages.insert(seq, entry.clone())),
         }
         self.evicted_versions.remove(&seq);
-        let is_newer = version < Some(entry.version);
-        if is_hole && is_newer {
-            self.extras.remove(&seq);
-        } else if is_newer
-            || !is_hole
-                && version == Some(entry.version)
-                && source.is_some()
-                && self.may_lack_annotations(seq)
-        {
-            self.annotate(seq, entry_annotations(entry, source), false);
+        let is_same = version == Some(entry.version) && was_hole == (entry.hole != 0);
+        if version < Some(entry.version) || is_same && source.is_some() && self.may_lack_annotations(seq) {
+            let annotations = entry_annotations(entry, source);
+            if was_hole || entry.hole != 0 {
+                self.set_placeholder_summary(seq, Some(annotations.unwrap_or_default().replies));
+            } else {
+                self.annotate(seq, annotations, false);
+            }
         }
         self.apply_pending(seq);
     }
@@ -293,7 +296,8 @@ impl Timeline {
                 let annotates = change.seq > cached.version && replaces_annotations(&change);
                 apply(cached, &change);
                 if cached.hole != 0 {
-                    self.extras.remove(&target);
+                    let summary = placeholder_summary(&change, annotations).filter(|_| annotates);
+                    self.set_placeholder_summary(target, summary);
                 } else if annotates {
                     let (seq, ms) = self.live_after;
                     self.annotate(target, annotations, change.seq > seq && change.ts.millis() >= ms);
@@ -314,6 +318,7 @@ impl Timeline {
             return;
         }
         let (mut change, annotations) = (change.clone(), entry_annotations(change, source));
+        edits::neutralize_superseded(&mut change, annotations.as_ref());
         // A publication supersedes the one before it, so a popular message that is not loaded takes constant memory.
         let before = (target, change.version);
         if let Some((previous, _)) = self.pending.get(&before)

@@ -5,8 +5,10 @@ use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
 use throng_protocol::cluster::Hole;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserId};
 use throng_protocol::message::{
-    Deliver, Entry, Mentions, Message, MessageOptions, Page, Skipped, Start, Subscribed, Versions,
+    Annotated, AnnotationMap, Deliver, Entry, Mentions, Message, MessageOptions, Page, Skipped, Start,
+    Subscribed, Versions,
 };
+use throng_protocol::model::Annotations;
 use throng_protocol::timeline::{Skip, StaleRange, Timeline, TimelineSlot, starts_at_head};
 
 use super::json::{fields, hex, keys, long, qualities, values};
@@ -309,7 +311,7 @@ fn empty_in_epoch_two() -> Step {
 
 /// Edits, recalls, deletions and extension changes, in and out of order.
 pub fn changes() -> Vec<Sample> {
-    vec![
+    let all = [
         (
             "a_change_comes_before_its_message",
             vec![
@@ -365,6 +367,55 @@ pub fn changes() -> Vec<Sample> {
                 deliver(1, vec![mentioning("eve", modify(2, 1, 0, b"look here"))]),
                 deliver(2, vec![ended(Hole::Deleted, change(3, DELETE, 1, 2))]),
             ],
+        ),
+    ];
+    all.into_iter().chain(superseded_edits()).collect()
+}
+
+/// Gives all entries of a page the `edited_ms` of the edit at `last_edit`.
+fn edited_at(last_edit: u64, Step(message, of): Step) -> Step {
+    Step(with_edited_ms(message, |_| entry(last_edit, b"").ts.millis()), of)
+}
+
+fn with_edited_ms(message: Message, edited_ms: impl Fn(usize) -> u64) -> Message {
+    let Message::Page(page) = message else {
+        return message;
+    };
+    let mut all = AnnotationMap::default();
+    for (index, entry) in page.entries.iter().enumerate() {
+        let mut annotations = Annotations::default();
+        annotations.edited_ms = edited_ms(index);
+        all.insert(entry.seq, annotations);
+    }
+    match all.is_empty() {
+        true => page.into(),
+        false => Message::AnnotatedPage(Annotated::new(page, all)),
+    }
+}
+
+/// Pages with `skip_superseded`.
+fn superseded_edits() -> [Sample; 3] {
+    let first = || page(0, 1, vec![entry(1, b"one")]);
+    let empty = |seq, version| modify(seq, 1, version, b"");
+    [
+        (
+            "a_superseded_edit_without_a_body_only_advances_the_version",
+            vec![
+                first(),
+                edited_at(4, page(1, 4, vec![empty(2, 0), empty(3, 2)])),
+                edited_at(4, page(3, 4, vec![modify(4, 1, 3, b"four")])),
+            ],
+        ),
+        (
+            "an_edit_needs_no_body_in_the_page_of_its_message",
+            vec![
+                first(),
+                edited_at(2, page(0, 2, vec![at_version(2, entry(1, b"two")), empty(2, 0)])),
+            ],
+        ),
+        (
+            "the_last_edit_may_empty_the_body",
+            vec![first(), edited_at(2, page(1, 2, vec![empty(2, 0)]))],
         ),
     ]
 }
@@ -447,6 +498,20 @@ fn take(timeline: &mut Timeline, message: &Message, of: Option<StaleRange>) {
             timeline.page(frame.epoch, frame.prev, frame.head, &frame.entries);
             timeline.trim_before(frame.epoch, frame.oldest);
         }
+        (
+            Message::AnnotatedPage(Annotated {
+                frame, annotations, ..
+            }),
+            None,
+        ) => {
+            timeline.page_annotated(
+                frame.epoch,
+                frame.prev,
+                frame.head,
+                &frame.entries,
+                Some(annotations),
+            );
+        }
         (Message::Page(frame), Some(of)) => {
             timeline.changes(frame.epoch, of, frame.head, &frame.entries);
             timeline.trim_before(frame.epoch, frame.oldest);
@@ -464,6 +529,7 @@ fn head(message: &Message) -> Seq {
     match message {
         Message::Deliver(frame) => frame.entries.last().expect("an entry").seq,
         Message::Page(frame) => frame.head,
+        Message::AnnotatedPage(page) => page.frame.head,
         Message::Versions(frame) => frame.found.head,
         Message::Subscribed(frame) => frame.head,
         Message::Skipped(frame) => frame.seq,
@@ -506,6 +572,15 @@ fn run_steps<'a>(steps: impl Iterator<Item = (&'a Message, Option<StaleRange>)>)
     after.collect()
 }
 
+fn annotated_fields(message: &Message) -> Value {
+    let Message::AnnotatedPage(page) = message else {
+        return fields(message).into();
+    };
+    let mut all = fields(&page.frame.clone().into());
+    all["entries"] = super::json::entries(&page.frame.entries, &page.annotations);
+    all.into()
+}
+
 /// Runs a sample and records it as a vector.
 pub fn vector((name, steps): &Sample) -> Value {
     let known = run_steps(steps.iter().map(|Step(message, of)| (message, *of)));
@@ -513,7 +588,7 @@ pub fn vector((name, steps): &Sample) -> Value {
         let of =
             of.map(|of| json!({"from": long(of.from.0), "to": long(of.to.0), "since": long(of.since.0)}));
         let kind = Message::kind_name(message.kind()).expect("known");
-        json!({"hex": hex(&message.encode()), "type": kind, "fields": fields(message), "of": of, "known": known})
+        json!({"hex": hex(&message.encode()), "type": kind, "fields": annotated_fields(message), "of": of, "known": known})
     };
     let steps: Vec<Value> = steps.iter().zip(known).map(step).collect();
     json!({"name": name, "steps": steps})
@@ -531,7 +606,8 @@ pub fn replayed(vector: &Value, decode: impl Fn(&Value) -> Message) -> Vec<Value
                 to: number(&of["to"]),
                 since: number(&of["since"]),
             });
-            (decode(step), of)
+            let edited_ms = |index: usize| number(&step["fields"]["entries"][index]["edited_ms"]).0;
+            (with_edited_ms(decode(step), edited_ms), of)
         })
         .collect();
     run_steps(frame.iter().map(|(message, of)| (message, *of)))

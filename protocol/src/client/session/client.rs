@@ -389,6 +389,7 @@ impl ClientMachine {
             } else {
                 ClientEvent::ListRowsChanged(changed.channels)
             }),
+            Message::ThreadsChanged(changed) => self.events.push_back(ClientEvent::ThreadsChanged(changed)),
             Message::ListNews(update) => self.events.push_back(ClientEvent::ListNews(update)),
             Message::ListRead(read) => self.events.push_back(ClientEvent::ListRead(read)),
             Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
@@ -424,7 +425,7 @@ impl ClientMachine {
         self.welcome = Some((welcome, now_ms));
         self.operations.make_ready();
         self.retry_soon(now_ms);
-        self.subscriptions.resume_all();
+        self.subscriptions.resume_all(now_ms);
     }
 
     fn handle_response(&mut self, now_ms: u64, request: RequestId, response: Message) {

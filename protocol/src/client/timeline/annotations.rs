@@ -4,7 +4,7 @@ use super::reactions::{OwnReactionState, ReactionView};
 use super::{Timeline, TimelineSlot};
 use crate::frames::message::{AnnotationMap, Entry, React, ReactionChanged};
 use crate::model::ids::{Epoch, Position, Seq};
-use crate::model::{Annotations, EntryKind, ReactionAction, ReactionName};
+use crate::model::{Annotations, EntryKind, ReactionAction, ReactionName, ThreadSummary};
 
 /// Most messages whose own reactions are kept ahead of their delivery, as when the user reacts right after an ack.
 const UNDELIVERED_MAX: usize = 64;
@@ -38,6 +38,7 @@ impl AnnotatedEntry {
     }
 
     /// The message whose annotations the entry replaces: itself, or the target of an edit, a publication or a removal.
+    /// A removed root keeps its summary of replies.
     pub fn annotates(&self) -> Option<Seq> {
         match self.entry.target {
             Seq(0) => (self.entry.kind == EntryKind::Message.number()).then_some(self.entry.seq),
@@ -57,11 +58,19 @@ pub(super) fn replaces_annotations(change: &Entry) -> bool {
 
 /// The annotations that an entry carries; `None` if it may have some, but comes from a source that drops them.
 pub(super) fn entry_annotations(entry: &Entry, source: Option<&AnnotationMap>) -> Option<Annotations> {
+    let is_plain = entry.hole != 0 || entry.version == Seq(0) && entry.target == Seq(0);
     match source {
-        _ if entry.hole != 0 => Some(Annotations::default()),
         Some(all) => Some(all.get(entry.seq).cloned().unwrap_or_default()),
-        None => (entry.version == Seq(0) && entry.target == Seq(0)).then(Annotations::default),
+        None => is_plain.then(Annotations::default),
     }
+}
+
+/// The summary that a change gives a removed message; `None` if it keeps its own. Only a publication can empty it.
+pub(super) fn placeholder_summary(change: &Entry, annotations: Option<Annotations>) -> Option<ThreadSummary> {
+    // With a hole, an expansion has no keys either, so only the sender identifies a publication.
+    let is_from_cluster = change.sender_number.0 == 0 && change.client_message_id.0 == 0;
+    let is_published = change.kind == EntryKind::Expand.number() && is_from_cluster;
+    Some(annotations?.replies).filter(|summary| is_published || summary.count != 0)
 }
 
 /// What a timeline knows of a message besides its entry. A plain message has none.
@@ -74,10 +83,17 @@ pub(super) struct MessageExtras {
 }
 
 impl Timeline {
-    /// The annotations of a message as published; `None` if they are empty, or the message is not shown.
+    /// The annotations of a message as published; `None` if they are empty, or the message is not shown. A removed message
+    /// has only its summary of replies.
     pub fn annotations(&self, seq: Seq) -> Option<&Annotations> {
-        let annotations = &self.visible_extras(seq)?.annotations;
-        (!annotations.is_empty()).then_some(annotations)
+        let annotations = &self.extras.get(&seq)?.annotations;
+        let is_shown = matches!(self.get(seq), TimelineSlot::Message(_));
+        (is_shown && !annotations.is_empty()).then_some(annotations)
+    }
+
+    /// Whether a shown message has replies. Its placeholder then leads to them, so do not hide it or merge it with others.
+    pub fn has_replies(&self, seq: Seq) -> bool {
+        self.annotations(seq).is_some_and(|all| all.replies.count != 0)
     }
 
     /// A copy of a shown message, with its annotations.
@@ -92,15 +108,11 @@ impl Timeline {
     /// The reactions to display with a message, in the order of their first use. In a chat, they include the user's own changes
     /// before those are published.
     pub fn reactions(&self, seq: Seq) -> Vec<ReactionView> {
-        let extras = self.visible_extras(seq);
+        let has_content = matches!(self.get(seq), TimelineSlot::Message(entry) if entry.hole == 0);
+        let extras = self.extras.get(&seq).filter(|_| has_content);
         extras.map_or_else(Vec::new, |extras| {
             extras.own_reactions.views(&extras.annotations.reactions)
         })
-    }
-
-    fn visible_extras(&self, seq: Seq) -> Option<&MessageExtras> {
-        let is_shown = matches!(self.get(seq), TimelineSlot::Message(entry) if entry.hole == 0);
-        self.extras.get(&seq).filter(|_| is_shown)
     }
 
     /// The changed messages whose annotations must be fetched, ascending: they came through a method that takes none.
@@ -139,6 +151,16 @@ impl Timeline {
             }
             extras.annotations = new;
         }
+    }
+
+    /// Drops all that is known of a removed message except its summary, which `summary` replaces if it is given.
+    pub(super) fn set_placeholder_summary(&mut self, seq: Seq, summary: Option<ThreadSummary>) {
+        let previous = self.extras.remove(&seq).map(|extras| extras.annotations.replies);
+        let annotations = Annotations {
+            replies: summary.or(previous).unwrap_or_default(),
+            ..Annotations::default()
+        };
+        self.annotate(seq, Some(annotations), false);
     }
 
     /// The annotations of a cached message; `None` if its source has dropped them.

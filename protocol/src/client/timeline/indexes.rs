@@ -72,9 +72,9 @@ impl Timeline {
         let thread_root = || self.annotations(entry.seq)?.thread_root;
         match self.index {
             None if self.hides_replies => {
-                // A hole has no annotations, so any uncounted one may have been a reply.
+                // A hole has no `thread_root`, so any uncounted one without replies may have been a reply.
                 let is_uncounted = entry.qualities.as_ref().is_some_and(|options| options.uncounted);
-                !is_uncounted || entry.hole == 0 && thread_root().is_none()
+                !is_uncounted || entry.hole == 0 && thread_root().is_none() || self.has_replies(entry.seq)
             }
             Some(MessageIndex::Replies(root)) => {
                 root.epoch == self.epoch && (entry.seq == root.seq || thread_root() == Some(root.seq))

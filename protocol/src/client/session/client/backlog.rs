@@ -2,6 +2,8 @@
 //!
 //! The size of the backlog is known only from the edge's response. If it is too large, the client subscribes
 //! again at the head and reports the new position; the application loads older entries on demand.
+//!
+//! A delivered edit always has its whole body, and a page need not. A view therefore takes even a short backlog as pages.
 
 use super::orphans::SubscriptionFrame;
 use super::subscriptions::Subscription;
@@ -10,6 +12,9 @@ use crate::client::timeline::starts_at_head;
 use crate::frames::message::{SubscribeOptions, Subscribed};
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, Seq};
 
+/// The time without a frame after which a paged subscription restarts at the head. A quick failover resumes, and costs no page.
+const PAGED_AFTER_MS: u64 = 3_000;
+
 /// How a subscription handles the backlog that built up while the client was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BacklogPolicy {
@@ -17,6 +22,8 @@ pub(super) enum BacklogPolicy {
     FullBacklog,
     /// Skip to the head if the backlog is too large.
     NewestFirst,
+    /// Like `NewestFirst`, and skip any backlog after [`PAGED_AFTER_MS`].
+    Paged,
     /// The backlog was too large, so the client is resubscribing at the head, which is at or after this seq.
     ToHead(Seq),
 }
@@ -24,12 +31,21 @@ pub(super) enum BacklogPolicy {
 impl Subscription {
     /// Whether a newest-first subscription would start too far behind the head. If so, it switches to [`BacklogPolicy::ToHead`].
     pub(super) fn exceeds_backlog(&mut self, subscribed: &Subscribed) -> bool {
-        let exceeds = self.backlog == BacklogPolicy::NewestFirst
+        let exceeds = matches!(self.backlog, BacklogPolicy::NewestFirst | BacklogPolicy::Paged)
             && starts_at_head(subscribed.position.seq, subscribed.head);
         if exceeds {
             self.backlog = BacklogPolicy::ToHead(subscribed.head);
         }
         exceeds
+    }
+
+    /// On a new connection: whether a paged subscription was interrupted for too long. If so, it switches to [`BacklogPolicy::ToHead`].
+    pub(super) fn restarts_at_head(&mut self, now_ms: u64) -> bool {
+        let restarts = self.backlog == BacklogPolicy::Paged && now_ms >= self.live_until_ms + PAGED_AFTER_MS;
+        if restarts {
+            self.backlog = BacklogPolicy::ToHead(self.position.unwrap_or_default().seq);
+        }
+        restarts
     }
 
     /// Whether a resubscription at the head is due or in flight.
@@ -41,7 +57,7 @@ impl Subscription {
     pub(super) fn take_wants_head(&mut self) -> bool {
         let wanted = self.wants_head();
         if wanted {
-            self.backlog = BacklogPolicy::NewestFirst;
+            self.backlog = self.requested_backlog;
         }
         wanted
     }
@@ -64,6 +80,18 @@ impl ClientMachine {
         from: SubscribeFrom,
     ) -> Result<OpId, CommandError> {
         self.subscribe_with(now_ms, group, channel, from, SubscribeOptions::default(), true)
+    }
+
+    /// Subscribes at the head, for a view that loads its backlog as pages. After an interruption of a few seconds it restarts at the
+    /// head, and a [`ClientEvent::Reset`](super::ClientEvent::Reset) reports the entries that it has missed.
+    #[doc(hidden)]
+    pub fn subscribe_paged(
+        &mut self,
+        now_ms: u64,
+        key: Key,
+        options: SubscribeOptions,
+    ) -> Result<OpId, CommandError> {
+        self.add_subscription(now_ms, key, SubscribeFrom::Head, options, BacklogPolicy::Paged)
     }
 
     /// Drops the deliveries buffered for the channel and queues a resubscription at the head.

@@ -80,6 +80,7 @@ pub(super) fn validate(mut request: Request) -> Result<Request, CommandError> {
             at_most("version", read.version.len(), LIST_VERSION_BYTES_MAX)?;
             at_most("only", read.only.len(), LIST_NAMED_MAX)?;
         }
+        Request::ReadThreads(read) => at_most("only", read.only.len(), LIST_NAMED_MAX)?,
         Request::MarkAllRead(mark) => {
             at_most("version", mark.version.len(), LIST_VERSION_BYTES_MAX)?;
             at_most("news", mark.news.len(), LIST_NEWS_SHARDS_MAX)?;

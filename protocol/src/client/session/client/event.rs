@@ -106,6 +106,8 @@ pub enum ClientEvent {
     ListChanged,
     /// Only these rows of the channel list have changed. Sent only after a `ReadList` with `personal`.
     ListRowsChanged(Vec<message::ChannelName>),
+    /// The user's threads may have changed. Sent only after a `ReadThreads` with `live`.
+    ThreadsChanged(message::ThreadsChanged),
     /// Live updates to rows of the channel list.
     ListNews(message::ListNews),
     /// A device of the user has reported a read position in a listed channel.

@@ -47,7 +47,7 @@ const TIMER_STALL_MS: u64 = 1_000;
 pub(super) struct KeepAlive {
     interval_ms: u64,
     ping_at_ms: u64,
-    last_frame_ms: u64,
+    pub(super) last_frame_ms: u64,
     /// The oldest ping that no frame has followed.
     pending_ping: Option<PendingPing>,
     /// Whether the handshake is late.

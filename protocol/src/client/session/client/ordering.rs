@@ -37,6 +37,8 @@ pub(super) enum OrderingKey {
     Reaction(Key, Position, ReactionName),
     /// Whether a message is pinned.
     PinMessage(Key, Position),
+    /// Following a thread, and reading it.
+    Thread(Key, Position),
     /// Reads of a channel's receipts, of which the last decides whether they are watched.
     Receipts(Key),
     /// Writes and reads of whether the user shares receipts.
@@ -93,6 +95,9 @@ impl Operations {
             }
             Request::PinMessage(pin) => {
                 OrderingKey::PinMessage((pin.group.clone(), pin.channel.clone()), pin.position)
+            }
+            Request::UpdateThread(update) => {
+                OrderingKey::Thread((update.group.clone(), update.channel.clone()), update.root)
             }
             Request::ReadReceipts(read) => OrderingKey::Receipts((read.group.clone(), read.channel.clone())),
             Request::ShareReceipts(_) => OrderingKey::ReceiptSharing,

@@ -57,6 +57,10 @@ struct PendingSubscription {
 pub(super) struct Subscription {
     pub(super) from: SubscribeFrom,
     pub(super) backlog: BacklogPolicy,
+    /// The policy to which `backlog` returns after a resubscription at the head.
+    pub(super) requested_backlog: BacklogPolicy,
+    /// The time of the last frame of the last connection on which the edge was delivering.
+    pub(super) live_until_ms: u64,
     pub(super) options: SubscribeOptions,
     pub(super) audience: AudienceState,
     pub(super) number: Option<ChannelNumber>,
@@ -97,6 +101,8 @@ impl Subscription {
         Self {
             from: pending.from,
             backlog: pending.backlog,
+            requested_backlog: pending.backlog,
+            live_until_ms: 0,
             options: pending.options,
             audience: AudienceState::default(),
             number: None,
@@ -168,12 +174,12 @@ pub(super) struct Subscriptions {
 }
 
 impl Subscriptions {
-    /// On a new connection, queues `Resume` batches for the subscriptions with a position, and a `Subscribe` for each of the others.
-    pub(super) fn resume_all(&mut self) {
+    /// On a new connection, queues `Resume` batches for the subscriptions that resume, and a `Subscribe` for each of the others.
+    pub(super) fn resume_all(&mut self, now_ms: u64) {
         self.resumes.clear();
         self.resume_retry_at_ms = 0;
-        for (key, subscription) in self.all.iter() {
-            if subscription.position.is_none() {
+        for (key, subscription) in self.all.iter_mut() {
+            if subscription.position.is_none() || subscription.restarts_at_head(now_ms) {
                 self.todo.insert(key.clone());
                 continue;
             }
@@ -227,17 +233,27 @@ impl ClientMachine {
         options: SubscribeOptions,
         newest_first: bool,
     ) -> Result<OpId, CommandError> {
-        let key = (group, channel);
-        let existing = self.subscriptions.all.get(&key);
-        if existing.is_some_and(|s| s.is_wanted || s.successor.is_some()) {
-            return Err(CommandError::AlreadySubscribed);
-        }
-        let op = self.command(now_ms, Task::Subscribe(key.clone()))?;
         let backlog = if newest_first {
             BacklogPolicy::NewestFirst
         } else {
             BacklogPolicy::FullBacklog
         };
+        self.add_subscription(now_ms, (group, channel), from, options, backlog)
+    }
+
+    pub(super) fn add_subscription(
+        &mut self,
+        now_ms: u64,
+        key: Key,
+        from: SubscribeFrom,
+        options: SubscribeOptions,
+        backlog: BacklogPolicy,
+    ) -> Result<OpId, CommandError> {
+        let existing = self.subscriptions.all.get(&key);
+        if existing.is_some_and(|s| s.is_wanted || s.successor.is_some()) {
+            return Err(CommandError::AlreadySubscribed);
+        }
+        let op = self.command(now_ms, Task::Subscribe(key.clone()))?;
         let pending = PendingSubscription {
             op,
             from,
@@ -370,6 +386,9 @@ impl ClientMachine {
             let Some(subscription) = self.subscriptions.all.get_mut(&key) else {
                 continue;
             };
+            if subscription.is_active() {
+                subscription.live_until_ms = self.keepalive.last_frame_ms;
+            }
             subscription.edge_state = EdgeState::Idle;
             subscription.reset_delivery();
             self.events.extend(subscription.audience.clear(&key));
@@ -459,6 +478,7 @@ impl ClientMachine {
                     skip_publications: false,
                     skip_replies: false,
                     skip_removed: false,
+                    skip_superseded: false,
                 }
                 .into()
             }),

@@ -1,7 +1,7 @@
 //! Annotations in a timeline, and the reads that they cause.
 
 use super::*;
-use crate::model::ReactionName;
+use crate::model::{ReactionName, ThreadSummary};
 
 fn likes(count: u64) -> Annotations {
     let mut annotations = Annotations::default();
@@ -65,4 +65,77 @@ fn skipped_publications_are_no_gap_but_make_earlier_messages_stale() {
     let gaps = timeline.unloaded_gaps().into_iter();
     let gaps: Vec<_> = gaps.map(|gap| (gap.after.0, gap.before.0)).collect();
     assert_eq!(gaps, [(1, 5), (900, 902)]);
+}
+
+#[test]
+fn a_removed_root_keeps_its_summary_until_a_publication_replaces_it() {
+    let with_replies = |count, mut annotations: Annotations| {
+        annotations.replies = ThreadSummary::new(count, Seq(count), count);
+        annotations
+    };
+    let summary = |count| with_replies(count, Annotations::default());
+    let removed = |seq, kind, sender: u64| Entry {
+        hole: Hole::Deleted.number(),
+        sender_number: UserNumber(sender),
+        client_message_id: ClientMessageId(sender),
+        ..blank(seq, kind)
+    };
+    let mut root = removed(1, EntryKind::Message, 1);
+    root.qualities = MessageOptions {
+        uncounted: true,
+        ..MessageOptions::default()
+    }
+    .boxed();
+    let mut loaded = Timeline::new(EPOCH);
+    loaded.hide_replies(true);
+    loaded.deliver_entry(Seq(0), &AnnotatedEntry::new(EPOCH, root, summary(2)));
+    assert_eq!(
+        (loaded.annotations(Seq(1)), loaded.rows().count()),
+        (Some(&summary(2)), 1)
+    );
+
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.page(EPOCH, Seq(0), Seq(1), &[message(1, 0)]);
+    change(
+        &mut timeline,
+        blank(2, EntryKind::Expand),
+        0,
+        with_replies(2, likes(1)),
+    );
+    // An expansion that is read after the deletion, and then the deletion.
+    change(&mut timeline, removed(3, EntryKind::Expand, 1), 2, summary(0));
+    change(&mut timeline, removed(4, EntryKind::Delete, 0), 3, summary(0));
+    assert_eq!(timeline.annotations(Seq(1)), Some(&summary(2)));
+    change(&mut timeline, removed(5, EntryKind::Expand, 0), 4, summary(1));
+    assert_eq!(timeline.annotations(Seq(1)), Some(&summary(1)));
+    change(&mut timeline, removed(6, EntryKind::Expand, 0), 5, summary(0));
+    assert!(timeline.extras.is_empty());
+}
+
+#[test]
+fn completed_edits_are_correct_without_their_annotations_and_their_page() {
+    let edit = |seq, version| Entry {
+        ts: Ts::from_millis(seq),
+        target: Seq(1),
+        version: Seq(version),
+        ..blank(seq, EntryKind::Modify)
+    };
+    let mut entries = [message(1, 0), edit(2, 0), edit(3, 2)];
+    (entries[0].body, entries[0].version) = ("final".into(), Seq(3));
+    let mut all = AnnotationMap::default();
+    for entry in &entries {
+        let edited = Annotations {
+            edited_ms: 3,
+            ..Annotations::default()
+        };
+        all.insert(entry.seq, edited);
+    }
+    complete_edits(&mut entries, &all);
+    let (mut timeline, mut first) = (Timeline::new(EPOCH), message(1, 0));
+    first.body = "first".into();
+    timeline.deliver(EPOCH, Seq(0), &[first]);
+    for (edit, body) in entries[1..].iter().zip(["first", "final"]) {
+        timeline.deliver(EPOCH, Seq(edit.seq.0 - 1), std::slice::from_ref(edit));
+        assert_eq!(timeline.messages[&Seq(1)].body, body);
+    }
 }

@@ -183,3 +183,31 @@ fn a_refused_skip_to_the_head_is_retried_and_cancelling_it_unsubscribes() {
     let left = sent(&mut machine);
     assert!(matches!(&left[..], [Message::Unsubscribe(left)] if left.channel == ChannelNumber(7)));
 }
+
+#[test]
+fn a_paged_subscription_resumes_after_a_quick_failover_and_otherwise_restarts_at_the_head() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let options = message::SubscribeOptions::default();
+    machine
+        .subscribe_paged(0, (group(), channel("a")), options)
+        .unwrap();
+    let request = sent(&mut machine);
+    feed(&mut machine, 1, begun(&request[0], at(1, 10), Start::Head, 10));
+    // The second connection is lost before its response, so the interruption goes on.
+    for now_ms in [100, 2_900] {
+        machine.handle_disconnected(now_ms);
+        open(&mut machine, now_ms);
+        assert!(matches!(sent(&mut machine)[..], [Message::Resume(_)]));
+    }
+    machine.handle_disconnected(3_100);
+    open(&mut machine, 3_100);
+    let request = sent(&mut machine);
+    assert_eq!(subscribes(&request), [Position::default()]);
+    feed(
+        &mut machine,
+        3_101,
+        begun(&request[0], at(1, 12), Start::Head, 12),
+    );
+    assert_eq!(resets(&events(&mut machine)), [(at(1, 10), at(1, 12))]);
+}
