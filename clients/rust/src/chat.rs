@@ -270,7 +270,8 @@ impl Chat {
     /// [`Row::NotLoaded`](crate::Row::NotLoaded), and up to 32 more while they have no message to show. Older entries
     /// that the local store has are loaded without the network, and with a window also newer ones.
     ///
-    /// A long run of recalled or deleted messages is skipped: it leaves no gap, and only some of its placeholders.
+    /// A long run of recalled or deleted messages is skipped: it leaves no gap, and only some of its placeholders. One that has
+    /// replies is never skipped.
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let state = &self.shared.state;
         let is_newest = (anchor, direction) == (Seq(0), Direction::Before);

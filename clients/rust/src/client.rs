@@ -638,13 +638,18 @@ impl Client {
 
 /// Downcasts a response. The state machine has already checked that its type matches the request.
 pub(crate) fn downcast<T: TryFrom<Message>>(output: CommandOutput) -> Result<T, RequestError> {
-    let message = match output {
+    let output = plain_message(output).and_then(|output| T::try_from(output).ok());
+    output.ok_or_else(RequestError::closed)
+}
+
+/// Not generic, so that the library for phones has it once.
+#[inline(never)]
+fn plain_message(output: CommandOutput) -> Option<Message> {
+    match output {
         CommandOutput::Other(Message::AnnotatedPage(page)) => Some(Message::Page(page.frame)),
         CommandOutput::Other(Message::AnnotatedInbox(inbox)) => Some(Message::Inbox(inbox.into())),
         other => other.into_message(),
-    };
-    let output = message.and_then(|output| T::try_from(output).ok());
-    output.ok_or_else(RequestError::closed)
+    }
 }
 
 impl std::convert::From<message::Page> for Page {

@@ -582,6 +582,9 @@ impl Driver {
             ClientEvent::ListRowsChanged(rows) => self.shared.list_updated(Update::Rows(rows)),
             ClientEvent::ListNews(update) => self.shared.list_updated(Update::Group(update)),
             ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
+            ClientEvent::ThreadsChanged(changed) => {
+                self.shared.list_updated(Update::Threads(changed.channels))
+            }
             ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
             ClientEvent::InboxNews(update) => self.shared.inboxes.push(&update.into()),
             ClientEvent::AnnotatedInboxNews(update) => self.shared.inboxes.push(&update),

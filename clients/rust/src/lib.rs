@@ -64,6 +64,7 @@ mod session;
 mod signals;
 mod store;
 mod subscription;
+mod thread_list;
 mod threads;
 mod timeline_access;
 #[cfg(feature = "files")]
@@ -104,6 +105,7 @@ pub use session::{StallReason, State};
 pub use signals::Signals;
 pub use store::{LocalStore, MemoryStore, PersistedState, StoreError, StoredSend};
 pub use subscription::{Delivery, Event, From, SubscribeOptions, Subscription, Update};
+pub use thread_list::{ThreadList, UserThread};
 pub use threads::IndexedPage;
 #[cfg(feature = "files")]
 pub use transfer::HttpUploader;

@@ -39,6 +39,8 @@ pub(crate) enum Update {
     Rows(Vec<ChannelName>),
     Group(News),
     Read(ListRead),
+    /// The user's threads may have changed in these channels; in any if there are none.
+    Threads(Vec<ChannelName>),
 }
 
 /// Passes updates from the driver to the lists.
@@ -84,7 +86,7 @@ impl ListUpdates {
     }
 
     /// Waits for updates after a cursor, and returns them with the new cursor; `None` when the client is closed. Cancel-safe.
-    async fn after(&self, cursor: u64) -> Option<(u64, Vec<Arc<Update>>)> {
+    pub(crate) async fn after(&self, cursor: u64) -> Option<(u64, Vec<Arc<Update>>)> {
         let mut changes = self.last.subscribe();
         changes
             .wait_for(|last| *last != cursor || *last == 0)
@@ -115,7 +117,7 @@ impl Shared {
         match &update {
             Update::Changed => self.removals.mark_changed(),
             // Row updates need no reconciling: hiding a message causes an `Update::Changed` instead.
-            Update::Rows(_) => {}
+            Update::Rows(_) | Update::Threads(_) => {}
             Update::Group(incoming) => self.removals.record_update(incoming),
             Update::Read(read) => self.removals.record_read(read),
         }
@@ -147,17 +149,31 @@ impl Client {
     /// two seconds, unless the group has a longer update interval. Capped groups come in pages, newest first: a call
     /// returns after each page, and the next call continues at once.
     pub async fn list_changed(&self, list: &mut ChannelList) -> Result<(), RequestError> {
+        while !self.apply_list_updates(list).await? {}
+        Ok(())
+    }
+
+    /// Waits for updates and applies them. Returns `false` if they concern only threads.
+    pub(crate) async fn apply_list_updates(&self, list: &mut ChannelList) -> Result<bool, RequestError> {
         let Some((cursor, updates)) = self.shared.list_updates.after(list.last_update()).await else {
             return Err(RequestError::closed());
         };
         let user = self.user().map(|(_, number)| number);
         let mut refresh = Refresh::default();
+        if updates
+            .iter()
+            .all(|update| matches!(**update, Update::Threads(_)))
+        {
+            list.set_last_update(cursor);
+            return Ok(false);
+        }
         for update in updates {
             match (&*update, user) {
                 (Update::Changed, _) | (Update::Group(_), None) => refresh.add_all(),
                 (Update::Rows(rows), _) => rows.iter().for_each(|row| refresh.add_row(row.clone())),
                 (Update::Group(incoming), Some(user)) => list.apply_update(incoming, user, &mut refresh),
                 (Update::Read(read), _) => list.apply_read(read, &mut refresh),
+                (Update::Threads(_), _) => {}
             }
         }
         if refresh.is_due_soon() {
@@ -173,7 +189,7 @@ impl Client {
                 if has_capped {
                     // This cursor matches no update, so the next call sends a general request.
                     list.set_last_update(0);
-                    return Ok(());
+                    return Ok(true);
                 }
                 refresh.add_all();
             }
@@ -181,7 +197,7 @@ impl Client {
         // Advance the cursor last, so that the next call repeats the updates and their request after an error or a cancellation.
         list.set_last_update(cursor);
         self.cache_list(list);
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -6,7 +6,7 @@ use throng_protocol::message::{
     UNSENT,
 };
 use throng_protocol::session::client::{CommandOutput, SyncFrom};
-use throng_protocol::timeline::AnnotatedEntry;
+use throng_protocol::timeline::{AnnotatedEntry, complete_edits};
 
 use crate::client::{Client, Page, downcast};
 use crate::error::RequestError;
@@ -48,7 +48,7 @@ impl Client {
         limit: u32,
     ) -> Result<AnnotatedPage, RequestError> {
         let read = History::at(group.clone(), channel.clone(), anchor, direction, limit);
-        self.read_range(group, channel, read.into()).await
+        self.read_history(read).await
     }
 
     /// Like [`Self::history_annotated`] before a seq, but the page ends before the publications that directly precede
@@ -62,7 +62,7 @@ impl Client {
     ) -> Result<AnnotatedPage, RequestError> {
         let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
         read.skip_publications = true;
-        self.read_range(group, channel, read.into()).await
+        self.read_history(read).await
     }
 
     /// Like [`Self::history_skipping_publications`]. If the page would have only changes and removed messages, it ends before that run.
@@ -75,7 +75,22 @@ impl Client {
     ) -> Result<AnnotatedPage, RequestError> {
         let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
         (read.skip_publications, read.skip_removed) = (true, before != Seq(0));
-        self.read_range(group, channel, read.into()).await
+        self.read_history(read).await
+    }
+
+    /// Like [`Self::history_skipping_removed`], for a reader that shows the messages and not their edits. An edit that a later one has
+    /// superseded may come as a publication, so that an often edited message costs its size once.
+    pub async fn history_skipping_superseded(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        before: Seq,
+        limit: u32,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
+        (read.skip_publications, read.skip_removed) = (true, before != Seq(0));
+        read.skip_superseded = true;
+        self.read_history(read).await
     }
 
     /// Like [`Self::sync`], with annotations.
@@ -87,7 +102,9 @@ impl Client {
         limit: u32,
     ) -> Result<AnnotatedPage, RequestError> {
         let read = message::Sync::after(group.clone(), channel.clone(), from, limit);
-        self.read_range(group, channel, read.into()).await
+        let page = self.read_page(read.into()).await?;
+        self.cache_page(group, channel, &page);
+        Ok(page)
     }
 
     /// Like [`Self::changes`], with annotations.
@@ -128,16 +145,15 @@ impl Client {
         self.read_page(read.into()).await
     }
 
-    /// Reads a contiguous part of the log, and caches it.
-    pub(crate) async fn read_range(
-        &self,
-        group: &GroupId,
-        channel: &ChannelId,
-        operation: AnyOperation,
-    ) -> Result<AnnotatedPage, RequestError> {
-        let page = self.read_page(operation).await?;
-        self.cache_page(group, channel, &page);
-        Ok(page)
+    /// Reads a page of history, completes the edits that lack their body, and caches it.
+    pub(crate) async fn read_history(&self, read: History) -> Result<AnnotatedPage, RequestError> {
+        let (group, channel, is_compact) = (read.group.clone(), read.channel.clone(), read.skip_superseded);
+        let mut read = self.read_page(read.into()).await?;
+        if is_compact {
+            complete_edits(&mut read.page.entries, &read.annotations);
+        }
+        self.cache_page(&group, &channel, &read);
+        Ok(read)
     }
 
     async fn read_page(&self, operation: AnyOperation) -> Result<AnnotatedPage, RequestError> {

@@ -7,6 +7,7 @@ use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
 
 use crate::client::Client;
 use crate::error::RequestError;
+use crate::thread_list::UserThread;
 
 /// Phones show at most 100 notifications of an app.
 const SHOWN_MAX: usize = 300;
@@ -32,7 +33,7 @@ pub struct PushedMessage {
 pub struct NotificationReview {
     /// The indexes of the notifications to remove, ascending.
     pub obsolete: Vec<usize>,
-    /// The number for the app's icon.
+    /// The number for the app's icon, without [`ThreadList::badge`](crate::ThreadList::badge).
     pub badge: u64,
 }
 
@@ -44,6 +45,15 @@ impl PushedMessage {
             channel,
             position,
         }
+    }
+
+    /// Whether the message lies among the unread replies of a thread. A push does not name its thread.
+    fn may_be_unread_in(&self, thread: &UserThread) -> bool {
+        let seq = self.position.seq;
+        let is_in_range = thread
+            .first_unread
+            .is_some_and(|first| first <= seq && seq <= thread.last_reply);
+        is_in_range && thread.is_in(&self.group, &self.channel)
     }
 
     /// `None` if the list does not decide. A missing row proves nothing, because a list can be truncated.
@@ -75,6 +85,18 @@ impl Client {
         // Without the stored list, the response has all rows.
         let mut list = self.stored_list().unwrap_or_default();
         self.refresh_list(&mut list).await?;
+        // Reading a channel does not read its threads.
+        let mut threads = Vec::new();
+        if shown
+            .iter()
+            .any(|message| message.is_obsolete_by(&list) != Some(false))
+        {
+            match self.read_threads(&[], false).await {
+                Err(error) if error.code == Some(Code::NotSupported) => {}
+                read => threads = read?,
+            }
+        }
+        let threads = &threads;
 
         let mut is_obsolete = vec![false; shown.len()];
         let mut lookups = FuturesUnordered::new();
@@ -84,8 +106,13 @@ impl Client {
                 && let Some((index, message)) = waiting.next()
             {
                 match message.is_obsolete_by(&list) {
-                    Some(verdict) => is_obsolete[index] = verdict,
-                    None => lookups.push(async move { (index, self.is_removed_or_hidden(message).await) }),
+                    Some(verdict) if !threads.iter().any(|thread| message.may_be_unread_in(thread)) => {
+                        is_obsolete[index] = verdict;
+                    }
+                    verdict => {
+                        let lookup = self.look_up(message, threads, verdict == Some(true));
+                        lookups.push(async move { (index, lookup.await) });
+                    }
                 }
             }
             let Some((index, outcome)) = lookups.next().await else {
@@ -102,12 +129,28 @@ impl Client {
         })
     }
 
-    async fn is_removed_or_hidden(&self, message: &PushedMessage) -> Result<bool, RequestError> {
+    /// Whether a message is removed, hidden or read. `is_read` does not apply to a reply that is only in one of `threads`.
+    async fn look_up(
+        &self,
+        message: &PushedMessage,
+        threads: &[UserThread],
+        mut is_read: bool,
+    ) -> Result<bool, RequestError> {
         let group = &message.group;
         let channel = &message.channel;
         let Position { epoch, seq } = message.position;
-        let page = self.messages(group, channel, epoch, vec![seq]).await?;
-        if page.entries.first().is_none_or(|entry| entry.hole != 0) {
+        let read = self.messages_annotated(group, channel, epoch, vec![seq]).await?;
+        let Some(entry) = read.page.entries.first().filter(|entry| entry.hole == 0) else {
+            return Ok(true);
+        };
+        let is_uncounted = entry.qualities.as_ref().is_some_and(|options| options.uncounted);
+        let root = read.annotations.get(seq).and_then(|all| all.thread_root);
+        for thread in threads {
+            if is_uncounted && root == Some(thread.root.seq) && thread.is_in(group, channel) {
+                is_read = !message.may_be_unread_in(thread);
+            }
+        }
+        if is_read {
             return Ok(true);
         }
         let hidden = self.hidden(group, channel, Seq(seq.0.saturating_sub(1))).await?;

@@ -4,7 +4,7 @@ use futures_util::future::join;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_protocol::message::{Direction, History};
-use throng_protocol::timeline::Timeline;
+use throng_protocol::timeline::{Timeline, starts_at_head};
 
 use crate::client::Client;
 use crate::error::RequestError;
@@ -16,6 +16,8 @@ use crate::timeline_access::TimelineAccess;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SkippedRuns {
     Publications,
+    /// No further entries, but the bodies of superseded edits.
+    Superseded,
     /// Changes, and recalled or deleted messages. Only for a chat, which refreshes the messages that they have changed.
     Removed,
     /// Replies that are only in their thread.
@@ -65,7 +67,8 @@ impl Client {
         options: SubscribeOptions,
     ) -> Result<Subscription, RequestError> {
         let last = timeline.with(|timeline| timeline.last());
-        let from = last.map_or(From::Head, From::Position);
+        let is_chat = reader == Reader::Chat;
+        let from = last.filter(|_| !is_chat).map_or(From::Head, From::Position);
         // `Subscribed` does not name the oldest entry. Every page does, also the empty one before the first entry.
         let oldest = async {
             last?;
@@ -85,15 +88,47 @@ impl Client {
         }
         let start = subscription.start();
         if last != Some(start) {
-            let after = start.seq.next();
-            let runs = match reader {
-                Reader::Chat => SkippedRuns::Removed,
-                _ => SkippedRuns::Publications,
+            let last = last.filter(|last| is_chat && last.epoch == start.epoch);
+            let runs = if is_chat {
+                SkippedRuns::Removed
+            } else {
+                SkippedRuns::Publications
             };
-            self.load_into(group, channel, timeline, after, Direction::Before, runs)
-                .await?;
+            self.load_backlog(
+                group,
+                channel,
+                timeline,
+                last.map(|last| last.seq),
+                start.seq,
+                runs,
+            )
+            .await?;
         }
         Ok(subscription)
+    }
+
+    /// Loads the entries after `last` up to `head`; if there are too many, or without `last`, only the page that ends at `head`.
+    pub(crate) async fn load_backlog(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        timeline: &mut impl TimelineAccess,
+        last: Option<Seq>,
+        head: Seq,
+        runs: SkippedRuns,
+    ) -> Result<(), RequestError> {
+        let (mut anchor, direction, runs) = match last {
+            // A skipped run would be a gap in the store.
+            Some(last) if !starts_at_head(last, head) => (last, Direction::After, SkippedRuns::Superseded),
+            _ => (head.next(), Direction::Before, runs),
+        };
+        loop {
+            let loaded = self.load_into(group, channel, timeline, anchor, direction, runs);
+            match loaded.await? {
+                Some(end) if anchor < end && end < head => anchor = end,
+                _ => return Ok(()),
+            }
+        }
     }
 
     /// Loads up to 300 entries before or after `anchor` (exclusive) into a timeline.
@@ -118,8 +153,10 @@ impl Client {
             SkippedRuns::Publications,
         )
         .await
+        .map(drop)
     }
 
+    /// Returns the last entry of the page.
     pub(crate) async fn load_into(
         &self,
         group: &GroupId,
@@ -128,7 +165,7 @@ impl Client {
         anchor: Seq,
         direction: Direction,
         runs: SkippedRuns,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Option<Seq>, RequestError> {
         let is_before = direction == Direction::Before;
         let mut read = History::at(
             group.clone(),
@@ -138,11 +175,13 @@ impl Client {
             PAGE_ENTRIES_MAX,
         );
         read.skip_publications = is_before;
-        let (skips_removed, hides_replies) =
-            (runs != SkippedRuns::Publications, runs == SkippedRuns::Replies);
+        let hides_replies = runs == SkippedRuns::Replies;
+        let skips_removed = runs == SkippedRuns::Removed || hides_replies;
         read.skip_removed = skips_removed && anchor != Seq(0);
         read.skip_replies = hides_replies;
-        let AnnotatedPage { page, annotations } = self.read_range(group, channel, read.into()).await?;
+        read.skip_superseded = runs != SkippedRuns::Publications;
+        let AnnotatedPage { page, annotations } = self.read_history(read).await?;
+        let last = page.entries.last().map(|entry| entry.seq);
         timeline.with(|timeline| {
             timeline.page_annotated(
                 page.epoch,
@@ -153,7 +192,6 @@ impl Client {
             );
             timeline.trim_before(page.epoch, page.oldest);
             if is_before {
-                let last = page.entries.last().map(|entry| entry.seq);
                 timeline.skip_run(hides_replies, page.epoch, last, anchor, page.head);
             } else if skips_removed {
                 timeline.skip_run(
@@ -165,6 +203,6 @@ impl Client {
                 );
             }
         });
-        Ok(())
+        Ok(last)
     }
 }

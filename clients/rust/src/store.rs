@@ -145,7 +145,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Caches a page of a channel, from history or from deliveries. A page without entries reports retention through
-    /// its `oldest`.
+    /// its `oldest`. In the pages of a chat, an edit that a later one has superseded may have the kind of a publication.
     fn save_page(&self, group: &GroupId, channel: &ChannelId, page: Page) -> Result<(), StoreError> {
         let _ = (group, channel, page);
         Ok(())

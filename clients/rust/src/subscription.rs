@@ -231,7 +231,8 @@ pub(crate) enum Reader {
     Stream,
     /// Restarts at the head if too many entries are missing.
     Display,
-    /// Like `Display`, for [`Client::chat`](crate::Client::chat). A newer one replaces an older one of the same channel.
+    /// Starts at the head and loads its backlog as pages, for [`Client::chat`](crate::Client::chat). A newer one replaces an older
+    /// one of the same channel.
     Chat,
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
-use throng_protocol::message::{Annotated, Direction, Page, PinMessage, ReadIndexed, UNSENT};
+use throng_protocol::message::{Annotated, Direction, Page, PinMessage, ReadIndexed, UNSENT, UpdateThread};
 use throng_protocol::model::MessageIndex;
 use throng_protocol::sort::sort_by_key;
 use throng_protocol::timeline::AnnotatedEntry;
@@ -59,6 +59,61 @@ impl Client {
         message: OutgoingMessage,
     ) -> Result<Ack, SendError> {
         self.send_message(group, channel, message.in_thread(root)).await
+    }
+
+    /// Follows the thread of `root`: its later replies count as unread and notify the user. Writing the root, replying and being
+    /// mentioned by name follow it too. Idempotent; calls for one thread take effect in call order.
+    pub async fn follow_thread(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        root: Position,
+    ) -> Result<(), RequestError> {
+        self.update_thread(group, channel, root, Some(true), Seq(0)).await
+    }
+
+    /// Unfollows a thread, until the user replies or is mentioned by name; in a direct chat, until the next reply. Idempotent.
+    pub async fn unfollow_thread(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        root: Position,
+    ) -> Result<(), RequestError> {
+        self.update_thread(group, channel, root, Some(false), Seq(0))
+            .await
+    }
+
+    /// Marks a thread's replies up to `up_to` as read, on all devices. The position only advances, and reading the channel does
+    /// not move it.
+    pub async fn mark_thread_read(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        root: Position,
+        up_to: Seq,
+    ) -> Result<(), RequestError> {
+        self.update_thread(group, channel, root, None, up_to).await
+    }
+
+    /// The three calls above in one, for the bindings of other languages.
+    #[doc(hidden)]
+    pub async fn update_thread(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        root: Position,
+        follow: Option<bool>,
+        read: Seq,
+    ) -> Result<(), RequestError> {
+        let update = UpdateThread {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            root,
+            follow,
+            read,
+        };
+        self.call(update).await.map(drop)
     }
 
     /// Pins a message for all readers. Requires the permission `manage`, except in a direct chat. Idempotent; calls for one message

@@ -2,7 +2,7 @@
 
 use throng_protocol::ids::Seq;
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
-use throng_protocol::message::{Direction, Hole};
+use throng_protocol::message::{Direction, Entry, Hole};
 use throng_protocol::timeline::{Row, Timeline};
 
 use super::state::ChatState;
@@ -10,14 +10,25 @@ use crate::error::RequestError;
 use crate::offline_cache::log_write_error;
 use crate::store::StoreError;
 
-/// The most pages of one search for a message, in the store and again on the edge. After that, the view shows a gap.
+/// The most pages of one search for a message, in the store and again on the edge. After that, the view shows a gap,
+/// unless it has no message at all.
 const SEARCH_PAGES_MAX: usize = 32;
 
 /// The most stored pages that are read for their changes to an evicted page: more than a `SqliteStore` keeps.
 const REPLAY_PAGES_MAX: usize = 40;
 
+/// Whether a message ends a search: it is not removed, or it leads to its replies.
+fn is_worth_showing(timeline: &Timeline, entry: &Entry) -> bool {
+    let is_removed = entry.hole == Hole::Recalled.number() || entry.hole == Hole::Deleted.number();
+    !is_removed || timeline.has_replies(entry.seq)
+}
+
+fn is_blank(timeline: &Timeline) -> bool {
+    !timeline.messages().any(|entry| is_worth_showing(timeline, entry))
+}
+
 /// The anchor of the next page, if the first row before or after `from` is a gap. Before 0 is the newest row.
-/// Removed messages do not count.
+/// Removed messages without replies do not count.
 fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<Seq> {
     let is_before = direction == Direction::Before;
     let from = match from {
@@ -25,11 +36,7 @@ fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<S
         from => from,
     };
     let mut rows = timeline.rows().filter(|row| match row {
-        Row::Message(entry)
-            if entry.hole == Hole::Recalled.number() || entry.hole == Hole::Deleted.number() =>
-        {
-            false
-        }
+        Row::Message(entry) if !is_worth_showing(timeline, entry) => false,
         Row::Message(entry) if is_before => entry.seq < from,
         Row::Message(entry) => entry.seq > from,
         Row::NotLoaded(gap) if is_before => gap.after.next() < from,
@@ -102,8 +109,16 @@ impl ChatState {
         if self.reads_store(direction) {
             self.search_store(from, direction, hides_replies);
         }
+        // An older edge returns a few large edits per page. Their message is shown first, because the search may take long.
+        let edited = self.read(hides_replies, |timeline| {
+            timeline.edited_but_not_loaded().filter(|_| is_blank(timeline))
+        });
+        let edited = edited.filter(|_| direction == Direction::Before).map(Seq::next);
         // The store may have any number of changes and removed messages, and only the edge can skip them.
-        for anchor in self.anchors(from, direction, hides_replies) {
+        for anchor in edited
+            .into_iter()
+            .chain(self.anchors(from, direction, hides_replies))
+        {
             self.fetch(anchor, direction, hides_replies).await?;
         }
         Ok(())
@@ -123,12 +138,19 @@ impl ChatState {
         direction: Direction,
         hides_replies: bool,
     ) -> impl Iterator<Item = Seq> + Send {
-        let mut last = None;
-        let anchors = std::iter::from_fn(move || {
-            let next = self.read(hides_replies, |timeline| next_anchor(timeline, from, direction))?;
-            (last.replace(next) != Some(next)).then_some(next)
-        });
-        anchors.take(SEARCH_PAGES_MAX)
+        let (mut last, mut pages) = (None, 0);
+        std::iter::from_fn(move || {
+            pages += 1;
+            let next = self.read(hides_replies, |timeline| {
+                next_anchor(timeline, from, direction)
+                    .filter(|_| pages <= SEARCH_PAGES_MAX || is_blank(timeline))
+            })?;
+            let has_progress = last.replace(next).is_none_or(|last| match direction {
+                Direction::Before => next < last,
+                Direction::After => next > last,
+            });
+            has_progress.then_some(next)
+        })
     }
 
     fn load_stored(&self, anchor: Seq, direction: Direction) {

@@ -89,6 +89,8 @@ pub(super) struct ChatState {
 struct MissingEntries {
     /// If set, the newest page must be loaded: the one that precedes this seq.
     newest: Option<Seq>,
+    /// The last entry before a reset within the epoch. If few entries follow it, all of them are loaded instead of the newest page.
+    backlog_after: Option<Seq>,
     /// The user's own messages, oldest first.
     sent: Vec<Position>,
 }
@@ -306,7 +308,13 @@ impl ChatState {
             // `recv_annotated` does not return it.
             Update::Event(Event::Delivery(_)) => {}
             Update::Event(Event::Gone { to, .. }) => timeline.trim_before(to.epoch, to.seq.next()),
-            Update::Event(Event::Reset { to, .. }) => self.request_newest(to.seq.next()),
+            Update::Event(Event::Reset { from, to }) => {
+                let mut missing = self.missing.lock();
+                let after = missing.backlog_after.unwrap_or(from.seq);
+                missing.backlog_after = (from.epoch == to.epoch).then_some(after);
+                missing.newest = Some(to.seq.next());
+                self.may_be_missing.notify_one();
+            }
             Update::Skipped(skip) => {
                 timeline.skip(skip);
                 self.skips.fetch_add(1, Ordering::SeqCst);
@@ -326,9 +334,12 @@ impl ChatState {
         self.search_newest().await;
         loop {
             self.may_be_missing.notified().await;
-            let newest = self.missing.lock().newest;
+            let (newest, after) = {
+                let mut missing = self.missing.lock();
+                (missing.newest, missing.backlog_after.take())
+            };
             if let Some(anchor) = newest {
-                while self.should_retry(self.load(anchor, Direction::Before, false).await) {
+                while self.should_retry(self.load_backlog(after, Seq(anchor.0.saturating_sub(1))).await) {
                     sleep(RETRY_BACKOFF).await;
                 }
                 self.search_newest().await;
@@ -454,6 +465,14 @@ impl ChatState {
         };
         self.client
             .load_into(&self.group, &self.channel, &mut timeline, anchor, direction, runs)
+            .await
+            .map(drop)
+    }
+
+    async fn load_backlog(&self, last: Option<Seq>, head: Seq) -> Result<(), RequestError> {
+        let (mut timeline, runs) = (&self.timeline, SkippedRuns::Removed);
+        self.client
+            .load_backlog(&self.group, &self.channel, &mut timeline, last, head, runs)
             .await
     }
 

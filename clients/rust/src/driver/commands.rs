@@ -175,6 +175,9 @@ impl Driver {
         let (group, channel) = key.clone();
         let (allow_skip, audience) = (options.allow_skip, options.audience);
         let options = message::SubscribeOptions { allow_skip, audience };
+        if reader == Reader::Chat {
+            return self.machine.subscribe_paged(now_ms, (group, channel), options);
+        }
         let newest_first = reader != Reader::Stream;
         self.machine
             .subscribe_with(now_ms, group, channel, from, options, newest_first)

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt;
 use throng_client::{Epoch, ReadUpTo};
-use throng_protocol::message::{ListChanged, ListRead, Message};
+use throng_protocol::message::{ListChanged, ListRead, Message, ThreadsChanged, UserThread};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::failover::simulated;
@@ -96,4 +96,60 @@ async fn a_live_list_shows_each_page_of_capped_groups() {
         assert_eq!((list.rows().len(), requests(&world)), (1, vec![0]));
     }
     assert!(timeout(limit, list.changed()).await.is_err());
+}
+
+fn thread(group: &str, last_reply: u64, unread: u32) -> UserThread {
+    let (epoch, seq) = (Epoch(1), Seq(1));
+    UserThread {
+        group: GroupId::new(group).unwrap(),
+        channel: names().1,
+        root: Position { epoch, seq },
+        following: true,
+        last_reply: Seq(last_reply),
+        last_reply_ms: last_reply,
+        first_unread: Seq(0),
+        unread,
+        mentions: 0,
+        badge: unread,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thread_list_reads_the_changed_channels_once_and_everything_after_a_reconnect() {
+    let world = World::new();
+    world.has_capabilities.store(true, Ordering::SeqCst);
+    let set = |threads: &[UserThread]| *world.threads.lock().unwrap() = threads.to_vec();
+    let reads = || std::mem::take(&mut *world.thread_reads.lock().unwrap());
+    set(&[thread("a", 2, 1), thread("group", 3, 2)]);
+    let client = Client::connect(simulated(&world)).await.unwrap();
+    let (mut list, mut channels) = (client.thread_list(), client.channel_list().unwrap());
+    list.changed().await.unwrap();
+    channels.changed().await.unwrap();
+    assert_eq!(
+        (list.threads()[0].last_reply, list.badge(), reads()),
+        (Seq(3), 3, vec![0, 0])
+    );
+
+    set(&[thread("a", 2, 1)]);
+    for _ in 0..3 {
+        let channels = vec![names()];
+        deliver(&world, ThreadsChanged { channels }).await;
+    }
+    list.changed().await.unwrap();
+    assert_eq!((list.unread(), reads()), (1, vec![1]));
+    assert_eq!(channels.changed().now_or_never(), None);
+
+    deliver(&world, ThreadsChanged::default()).await;
+    assert!(timeout(Duration::from_secs(5), list.changed()).await.is_err());
+    assert_eq!(reads(), [0], "the same threads are no change");
+
+    set(&[thread("a", 4, 7)]);
+    client.drop_connection().await;
+    assert_eq!(list.changed().now_or_never(), None);
+    list.changed().await.unwrap();
+    assert_eq!(list.unread(), 7);
+
+    world.has_capabilities.store(false, Ordering::SeqCst);
+    client.drop_connection().await;
+    assert_eq!(list.changed().await.unwrap_err().code, Some(Code::NotSupported));
 }

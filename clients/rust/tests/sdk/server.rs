@@ -87,6 +87,10 @@ pub struct World {
     /// The `watch` field of each read of receipts.
     pub receipt_reads: watch::Sender<Vec<bool>>,
     pub own_reads: Mutex<Vec<Vec<Seq>>>,
+    /// The user's threads.
+    pub threads: Mutex<Vec<UserThread>>,
+    /// The number of channels that each read of them has named.
+    pub thread_reads: Mutex<Vec<usize>>,
     /// The activity reports of all connections.
     pub activity: watch::Sender<Vec<bool>>,
     /// The options of the last subscription.
@@ -134,6 +138,8 @@ impl World {
             profile_reads: Mutex::default(),
             receipt_reads: watch::Sender::default(),
             own_reads: Mutex::default(),
+            threads: Mutex::default(),
+            thread_reads: Mutex::default(),
             activity: watch::Sender::default(),
             options: watch::Sender::default(),
             is_held: AtomicBool::new(false),
@@ -284,6 +290,7 @@ impl World {
             }
             Message::ReadOwnReactions(read) => self.own_reactions(read).into(),
             Message::ReadIndexed(read) => self.indexed(read),
+            Message::ReadThreads(read) => self.user_threads(read).into(),
             Message::ReadReceipts(read) => self.receipts(read).into(),
             Message::React(call) => reactions::ack(call).into(),
             Message::SetProfile(set) => {

@@ -365,7 +365,7 @@ async fn a_chat_reaches_the_messages_before_3000_deletions_within_three_requests
 #[tokio::test(start_paused = true)]
 async fn a_chat_pages_through_placeholders_on_an_edge_that_does_not_skip() {
     let ((world, client), (group, channel)) = (connect(10).await, names());
-    raid(&world, 100);
+    raid(&world, 200);
     let chat = client.chat(&group, &channel).unwrap();
     assert_eq!(until_content(&chat, &Vec::from_iter(1..=10)).await, []);
 }
@@ -390,4 +390,39 @@ async fn a_skipped_run_leaves_no_gap_in_either_direction_and_its_deletions_apply
         assert_eq!(until_content(&chat, &expected).await, []);
         assert!(world.history_reads.load(Ordering::SeqCst) <= 3);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_shows_an_often_edited_message_after_two_pages_of_an_edge_that_does_not_skip() {
+    let ((world, client), (group, channel)) = (connect(2).await, names());
+    (0..1_000).for_each(|_| world.edit(Seq(2), "answer"));
+    let chat = client.chat(&group, &channel).unwrap();
+    while chat.with_timeline(|timeline| timeline.messages().count()) < 2 {
+        timeout(Duration::from_secs(60), chat.changed())
+            .await
+            .unwrap()
+            .unwrap();
+    }
+    assert!(world.history_reads.load(Ordering::SeqCst) <= 3);
+    assert_eq!(
+        chat.with_timeline(|timeline| timeline.message(Seq(2)))
+            .unwrap()
+            .entry
+            .body,
+        "answer"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_that_returns_from_the_background_loads_its_backlog_as_pages_without_a_gap() {
+    let ((world, client), (group, channel)) = (connect(2).await, names());
+    let chat = client.chat(&group, &channel).unwrap();
+    until_content(&chat, &[1, 2]).await;
+    client.background().await;
+    (0..25).for_each(|_| world.edit(Seq(2), "answer"));
+    world.append(&group, &channel, 1, 10);
+    tokio::time::advance(Duration::from_secs(10)).await;
+    client.foreground().await.unwrap();
+    assert_eq!(until_content(&chat, &[1, 2, 28]).await, []);
+    assert_eq!(world.written.load(Ordering::SeqCst), 0, "nothing is delivered");
 }

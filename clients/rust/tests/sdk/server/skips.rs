@@ -29,6 +29,18 @@ impl World {
         (change.kind, change.hole, change.target) = (3, 1, target);
     }
 
+    /// Edits a message of the first channel.
+    pub fn edit(&self, target: Seq, body: &'static str) {
+        let seq = self.store(ChannelNumber(1), "somebody", ClientMessageId(0), body.into());
+        let mut logs = self.logs.lock().unwrap();
+        let log = logs.logs.get_mut(&ChannelNumber(1)).unwrap();
+        let message = &mut log[target.0 as usize - 1];
+        message.body = body.into();
+        let version = std::mem::replace(&mut message.version, seq);
+        let change = log.last_mut().unwrap();
+        (change.kind, change.target, change.version) = (2, target, version);
+    }
+
     /// The skip of a backlog, and the entries that follow it.
     fn skip(&self, channel: ChannelNumber, prev: Seq) -> Option<(Skipped, Vec<Entry>)> {
         let reason = (*self.skip_reason.lock().unwrap())?;

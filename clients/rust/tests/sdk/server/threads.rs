@@ -43,6 +43,30 @@ impl World {
         }))
     }
 
+    /// A page has the threads of one group.
+    pub(super) fn user_threads(&self, read: &ReadThreads) -> Threads {
+        assert!(
+            read.live && *self.list_reads.borrow() > 0,
+            "the channel list is live first"
+        );
+        self.thread_reads.lock().unwrap().push(read.only.len());
+        let mut threads = self.threads.lock().unwrap().clone();
+        threads.retain(|thread| {
+            let name = (thread.group.clone(), thread.channel.clone());
+            Some(&thread.group) > read.after.as_ref() && (read.only.is_empty() || read.only.contains(&name))
+        });
+        let (group, count) = (
+            threads.iter().map(|thread| thread.group.clone()).min(),
+            threads.len(),
+        );
+        threads.retain(|thread| Some(&thread.group) == group.as_ref());
+        Threads {
+            request: read.request,
+            next: group.filter(|_| threads.len() < count),
+            threads,
+        }
+    }
+
     /// Bob has read one more entry at each request.
     pub(super) fn receipts(&self, read: &ReadReceipts) -> Receipts {
         self.receipt_reads.send_modify(|reads| reads.push(read.watch));
