@@ -18,12 +18,12 @@ use crate::failure::Failure;
 use crate::requests::{Answer, Request};
 use crate::runtime::{in_context, on_runtime};
 
-/// A queued request.
+// A queued request.
 #[derive(uniffi::Object)]
 pub struct Call {
-    /// `None` once it has been awaited.
+    // `None` once it has been awaited.
     reply: Mutex<Option<BoxFuture<'static, Outcome>>>,
-    /// The name after which the [`Answer`] to a listing [`Request`] starts.
+    // The name after which the [`Answer`] to a listing [`Request`] starts.
     after: Option<String>,
     aborted: CancellationToken,
     _session: Arc<Session>,
@@ -61,7 +61,7 @@ impl Call {
 
 #[uniffi::export]
 impl Call {
-    /// Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
+    // Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
     pub async fn reply(&self) -> Result<Reply, Failure> {
         let reply = self.reply.lock().take();
         let reply = reply.ok_or_else(|| Failure::misuse("the response has already been awaited"))?;
@@ -70,12 +70,12 @@ impl Call {
         outcome.ok_or_else(|| Failure::closed("call"))??
     }
 
-    /// Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
+    // Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
     pub fn abort(&self) {
         self.aborted.cancel();
     }
 
-    /// Like [`Self::reply`], for a [`Request`].
+    // Like [`Self::reply`], for a [`Request`].
     pub async fn answer(&self) -> Result<Answer, Failure> {
         Answer::new(self.reply().await?, self.after.as_deref())
     }

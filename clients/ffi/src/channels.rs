@@ -12,57 +12,57 @@ use crate::notifications::EffectiveLevel;
 use crate::runtime::on_runtime;
 use crate::types::{Place, read_position};
 
-/// A snapshot of the channel list.
+// A snapshot of the channel list.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct ListView {
-    /// Grows with every update.
+    // Grows with every update.
     pub version: u64,
-    /// The visible channels, pinned ones first and then by their last message, newest first. The hidden ones follow.
+    // The visible channels, pinned ones first and then by their last message, newest first. The hidden ones follow.
     pub rows: Vec<ListRow>,
-    /// Whether the list is cut at a limit, so that some channels are missing.
+    // Whether the list is cut at a limit, so that some channels are missing.
     pub is_truncated: bool,
-    /// Whether part of the cluster is down, so that rows may be stale and groups may be missing.
+    // Whether part of the cluster is down, so that rows may be stale and groups may be missing.
     pub is_partial: bool,
 }
 
-/// A row of the channel list.
+// A row of the channel list.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ListRow {
-    /// The group of the channel.
+    // The group of the channel.
     pub group: String,
-    /// The channel's name.
+    // The channel's name.
     pub channel: String,
-    /// The group's title; empty if it has none.
+    // The group's title; empty if it has none.
     pub group_title: String,
-    /// The channel's title; empty if it has none.
+    // The channel's title; empty if it has none.
     pub title: String,
-    /// The number of unread messages.
+    // The number of unread messages.
     pub unread: u64,
-    /// The number of unread messages that mention the user.
+    // The number of unread messages that mention the user.
     pub mentions: u64,
-    /// Whether the channel is restricted to its access list.
+    // Whether the channel is restricted to its access list.
     pub is_private: bool,
-    /// Whether the user has pinned the channel.
+    // Whether the user has pinned the channel.
     pub is_pinned: bool,
-    /// Whether the user has hidden the channel until its next message.
+    // Whether the user has hidden the channel until its next message.
     pub is_hidden: bool,
-    /// Whether the user has a saved draft.
+    // Whether the user has a saved draft.
     pub has_draft: bool,
-    /// The last entry included in the counts.
+    // The last entry included in the counts.
     pub head: Place,
-    /// The read position; seq 0 if nothing was read.
+    // The read position; seq 0 if nothing was read.
     pub read: Place,
-    /// The last message, if there is one.
+    // The last message, if there is one.
     pub last: Option<Preview>,
-    /// The notification level, without quiet hours.
+    // The notification level, without quiet hours.
     pub notifications: EffectiveLevel,
-    /// The channel's share of the badge count.
+    // The channel's share of the badge count.
     pub badge: u64,
-    /// Whether a shard is down, so that the row has its last known values, or none.
+    // Whether a shard is down, so that the row has its last known values, or none.
     pub is_stale: bool,
-    /// The other user, if this is a direct chat.
+    // The other user, if this is a direct chat.
     pub peer: Option<String>,
 }
 
@@ -92,21 +92,21 @@ impl From<ListItem<'_>> for ListRow {
     }
 }
 
-/// A channel's last message. Only short messages in the top rows have a sender, a content type and a body.
+// A channel's last message. Only short messages in the top rows have a sender, a content type and a body.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Preview {
-    /// The sequence number.
+    // The sequence number.
     pub seq: u64,
-    /// The timestamp, in Unix seconds.
+    // The timestamp, in Unix seconds.
     pub at_s: u64,
-    /// Whether it was recalled or deleted.
+    // Whether it was recalled or deleted.
     pub is_gone: bool,
-    /// The sender's name.
+    // The sender's name.
     pub sender: Option<String>,
-    /// The application-defined content type.
+    // The application-defined content type.
     pub content_type: Option<String>,
-    /// The body.
+    // The body.
     pub body: Option<Vec<u8>>,
 }
 
@@ -124,39 +124,39 @@ impl From<&LastMessage> for Preview {
     }
 }
 
-/// A row of the channel list. [`ListRow`] supersedes it.
+// A row of the channel list. [`ListRow`] supersedes it.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Listed {
-    /// The group of the channel.
+    // The group of the channel.
     pub group: String,
-    /// The channel's name.
+    // The channel's name.
     pub channel: String,
-    /// The unread count.
+    // The unread count.
     pub unread: u64,
-    /// The number of unread messages that mention the user.
+    // The number of unread messages that mention the user.
     pub mentions: u64,
-    /// Whether the channel is restricted to its access list.
+    // Whether the channel is restricted to its access list.
     pub is_private: bool,
-    /// Whether the user has pinned the channel.
+    // Whether the user has pinned the channel.
     pub is_pinned: bool,
-    /// Whether the user has a saved draft.
+    // Whether the user has a saved draft.
     pub has_draft: bool,
-    /// The last message, if there is one.
+    // The last message, if there is one.
     pub last: Option<Last>,
 }
 
-/// The preview of a channel's last message.
+// The preview of a channel's last message.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Last {
-    /// The sequence number.
+    // The sequence number.
     pub seq: u64,
-    /// The timestamp, in Unix seconds.
+    // The timestamp, in Unix seconds.
     pub at_s: u64,
-    /// Whether it was recalled or deleted.
+    // Whether it was recalled or deleted.
     pub is_gone: bool,
-    /// The sender, if the row includes the content.
+    // The sender, if the row includes the content.
     pub sender: Option<String>,
-    /// The body, if the row includes the content. Long messages are omitted.
+    // The body, if the row includes the content. Long messages are omitted.
     pub body: Option<Vec<u8>>,
 }
 
@@ -181,11 +181,11 @@ impl From<ListRow> for Listed {
     }
 }
 
-/// A live view of the user's channel list, for one reader.
+// A live view of the user's channel list, for one reader.
 #[derive(Debug, uniffi::Object)]
 pub struct Channels {
     session: Arc<Session>,
-    /// The list and its version. An update works on a copy, so that the list stays readable.
+    // The list and its version. An update works on a copy, so that the list stays readable.
     list: Mutex<(LiveList, u64)>,
     closed: watch::Sender<bool>,
 }
@@ -220,8 +220,8 @@ impl Channels {
 
 #[uniffi::export]
 impl Channels {
-    /// Returns the current snapshot as soon as it differs from `version`. The first wait loads the list. Fails once the
-    /// client or the view is closed. Cancel-safe.
+    // Returns the current snapshot as soon as it differs from `version`. The first wait loads the list. Fails once the
+    // client or the view is closed. Cancel-safe.
     pub async fn next(self: Arc<Self>, version: Option<u64>) -> Result<ListView, Failure> {
         let current = self.list.lock().1;
         if version == Some(current) {
@@ -230,13 +230,13 @@ impl Channels {
         Ok(self.view())
     }
 
-    /// Returns the visible channels in display order: pinned ones first, then by their last message, newest first.
+    // Returns the visible channels in display order: pinned ones first, then by their last message, newest first.
     pub fn rows(&self) -> Vec<Listed> {
         let visible = self.view().rows.into_iter().filter(|row| !row.is_hidden);
         visible.map(Listed::from).collect()
     }
 
-    /// Waits until the list changes; the first call loads it. Fails once the client or the view is closed.
+    // Waits until the list changes; the first call loads it. Fails once the client or the view is closed.
     pub async fn changed(self: Arc<Self>) -> Result<(), Failure> {
         let mut closed = self.closed.subscribe();
         // On the runtime, because every update writes to the local store.
@@ -253,7 +253,7 @@ impl Channels {
         }
     }
 
-    /// Syncs the list with the cluster now.
+    // Syncs the list with the cluster now.
     pub async fn refresh(&self) -> Result<(), Failure> {
         let mut list = self.list.lock().0.clone();
         let refreshed = on_runtime(async move { list.refresh().await.map(|()| list) });
@@ -261,7 +261,7 @@ impl Channels {
         Ok(())
     }
 
-    /// Closes the view, and fails any pending `next` or `changed`.
+    // Closes the view, and fails any pending `next` or `changed`.
     pub fn end(&self) {
         self.closed.send_replace(true);
     }

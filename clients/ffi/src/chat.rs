@@ -17,76 +17,74 @@ use crate::types::{Entry, Place, convert};
 
 pub use rows::{KeyedRow, RowContent, RowDiff, RowReader, RowSplice};
 
-/// The messages that a [`Chat`] shows.
+// The messages that a [`Chat`] shows.
 #[derive(Debug, Clone, Copy, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 pub enum ViewKind {
-    /// The channel's messages. `hide_replies` omits the replies that are only in their threads.
+    // The channel's messages. `hide_replies` omits the replies that are only in their threads.
     Messages { allow_skip: bool, hide_replies: bool },
-    /// A root and its replies.
+    // A root and its replies.
     Replies { root: Place },
-    /// The pinned messages, latest pin first.
+    // The pinned messages, latest pin first.
     Pins,
 }
 
-/// A snapshot of a channel view.
+// A snapshot of a channel view.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct ChatView {
-    /// Grows with every update.
+    // Grows with every update.
     pub version: u64,
-    /// The rows, oldest first.
+    // The rows, oldest first.
     pub rows: Vec<ChatRow>,
 }
 
-/// A row of a channel view.
+// A row of a channel view.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 #[expect(
     clippy::large_enum_variant,
     reason = "UniFFI has no boxes, and most rows are messages"
 )]
 pub enum ChatRow {
-    /// A message in its current state.
+    // A message in its current state.
     Loaded { entry: LogEntry },
-    /// The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
-    /// The edge has `skipped` about this many of them.
+    // The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
+    // The edge has `skipped` about this many of them.
     Gap { after: u64, before: u64, skipped: u64 },
 }
 
-/// A row of [`Shown`].
+// A row of [`Shown`].
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum Row {
-    /// A message in its current state.
+    // A message in its current state.
     Message {
-        /// The message.
+        // The message.
         entry: Entry,
     },
-    /// A gap that may contain messages; [`Chat::load`] fills it.
+    // A gap that may contain messages; [`Chat::load`] fills it.
     NotLoaded {
-        /// The sequence number before the gap; 0 at the start of the log.
+        // The sequence number before the gap; 0 at the start of the log.
         after: u64,
-        /// The sequence number after the gap.
+        // The sequence number after the gap.
         before: u64,
     },
 }
 
-/// A live view of a channel.
+// A live view of a channel.
 #[derive(Debug, uniffi::Object)]
 pub struct Chat {
-    /// Nothing once it is closed.
+    // Nothing once it is closed.
     chat: watch::Sender<Option<Arc<throng_client::Chat>>>,
     session: Arc<Session>,
 }
 
-/// A snapshot of a channel view. [`ChatView`] supersedes it.
+// A snapshot of a channel view. [`ChatView`] supersedes it.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Shown {
-    /// Grows with every update.
+    // Grows with every update.
     pub version: u64,
-    /// The rows, oldest first.
+    // The rows, oldest first.
     pub rows: Vec<Row>,
 }
 
@@ -131,7 +129,7 @@ impl Chat {
 
 #[uniffi::export]
 impl Client {
-    /// Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
+    // Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
     pub async fn open_chat(
         &self,
         group: String,
@@ -153,7 +151,7 @@ impl Client {
 
 #[uniffi::export]
 impl Chat {
-    /// Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
+    // Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
     pub async fn next(&self, version: Option<u64>) -> Result<ChatView, Failure> {
         if let Some(version) = version {
             self.changed(version).await?;
@@ -161,7 +159,7 @@ impl Chat {
         self.view()
     }
 
-    /// Returns the current snapshot. Fails once the view is closed.
+    // Returns the current snapshot. Fails once the view is closed.
     pub fn shown(&self) -> Result<Shown, Failure> {
         let ChatView { version, rows } = self.view()?;
         let rows = rows.into_iter().map(|row| match row {
@@ -174,7 +172,7 @@ impl Chat {
         })
     }
 
-    /// Waits until the view differs from the snapshot `version`. An error is final.
+    // Waits until the view differs from the snapshot `version`. An error is final.
     pub async fn changed(&self, version: u64) -> Result<(), Failure> {
         let (chat, mut open) = (self.chat()?, self.chat.subscribe());
         tokio::select! {
@@ -184,7 +182,7 @@ impl Chat {
         }
     }
 
-    /// Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
+    // Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
     pub async fn audience(&self, last: Option<Audience>) -> Result<Audience, Failure> {
         let mut audience = self.chat()?.audience();
         loop {
@@ -205,20 +203,20 @@ impl Chat {
         }
     }
 
-    /// Loads a page before or after `anchor`.
+    // Loads a page before or after `anchor`.
     pub async fn load(&self, anchor: u64, after: bool) -> Result<(), Failure> {
         let chat = self.chat()?;
         Ok(on_runtime(async move { chat.load(Seq(anchor), direction(after)).await }).await??)
     }
 
-    /// Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
+    // Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
     pub fn set_position(&self, seq: Option<u64>) {
         if let Ok(chat) = self.chat() {
             chat.set_position(seq.map(Seq));
         }
     }
 
-    /// Hides a message from this user on all devices. This cannot be undone.
+    // Hides a message from this user on all devices. This cannot be undone.
     pub async fn hide(&self, target: Place) -> Result<(), Failure> {
         let epoch = Epoch(target.epoch);
         let seqs = vec![Seq(target.seq)];
@@ -226,12 +224,12 @@ impl Chat {
         Ok(on_runtime(async move { chat.hide(epoch, seqs).await }).await??)
     }
 
-    /// Whether the view is closed.
+    // Whether the view is closed.
     pub fn is_closed(&self) -> bool {
         self.chat.borrow().is_none()
     }
 
-    /// Closes the view, and fails any pending `next`, `changed` or `audience`.
+    // Closes the view, and fails any pending `next`, `changed` or `audience`.
     pub fn end(&self) {
         self.chat.send_replace(None);
     }

@@ -2,11 +2,6 @@
 //!
 //! Each command is one method of the Rust SDK, which documents its limits and required permissions.
 
-#![expect(
-    missing_docs,
-    reason = "UniFFI stores doc comments in the library, so the variants have plain ones"
-)]
-
 use std::collections::HashMap;
 
 use crate::devices::{ListedDevice, Registration};
@@ -19,9 +14,10 @@ use crate::presence::OnlineState;
 use crate::push::ShownMessage;
 use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
 use crate::search::{SearchHit, SearchQuery};
+use crate::threads::UserThread;
 use crate::types::{Ack, Place};
 
-/// A request to the cluster.
+// A request to the cluster.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "UniFFI cannot export a box")]
@@ -107,6 +103,8 @@ pub enum Command {
     ClearStore,
     // Closes the client, and deletes its store with all side files.
     EraseStore,
+    // Waits until the user's threads differ from `version`, starting with 0. Reply: `FoundThreads`.
+    NextThreads { version: u64 },
 }
 
 impl Command {
@@ -119,6 +117,7 @@ impl Command {
                 | Self::ReviewNotifications { .. }
                 | Self::ClearStore
                 | Self::EraseStore
+                | Self::NextThreads { .. }
                 | Self::InGroup {
                     command: GroupCommand::ReadProfile,
                     ..
@@ -131,7 +130,7 @@ impl Command {
     }
 }
 
-/// A command for a group. The reply is `Done` unless another is named.
+// A command for a group. The reply is `Done` unless another is named.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
 #[rustfmt::skip]
@@ -199,7 +198,7 @@ pub enum GroupCommand {
     ReadAllowedReactions,
 }
 
-/// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
+// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
 #[rustfmt::skip]
@@ -266,7 +265,7 @@ pub enum ChannelCommand {
     },
 }
 
-/// A command for a message. The reply is `Stored` unless another is named.
+// A command for a message. The reply is `Stored` unless another is named.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
 #[rustfmt::skip]
@@ -315,9 +314,11 @@ pub enum MessageCommand {
     ReadThread { anchor: u64, after: bool, limit: u32 },
     // Reads download URLs for the attachments and their thumbnails, or for those of the message's report. Reply: `FoundFiles`.
     ReadFiles { reported: bool },
+    // Follows or unfollows the message's thread, and marks its replies up to `read` as read; 0 for none. Reply: `Done`.
+    UpdateThread { follow: Option<bool>, read: u64 },
 }
 
-/// A point in a channel's log.
+// A point in a channel's log.
 #[derive(Debug, Clone, Copy, uniffi::Enum)]
 #[non_exhaustive]
 #[rustfmt::skip]
@@ -328,7 +329,7 @@ pub enum Anchor {
     Time { ts_ms: u64 },
 }
 
-/// The result of a command.
+// The result of a command.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
 #[expect(
@@ -461,5 +462,9 @@ pub enum Reply {
     },
     Cancelled {
         outcome: CancelOutcome,
+    },
+    FoundThreads {
+        version: u64,
+        threads: Vec<UserThread>,
     },
 }

@@ -12,22 +12,25 @@ use crate::failure::Failure;
 /// The released default device names of the SDKs. All installations share them, so each would overwrite the others' registration.
 const DEFAULT_NAMES: [&str; 3] = ["kotlin", "python", "swift"];
 
-/// The registration of this installation.
+// The registration of this installation.
 #[derive(Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct Registration {
-    /// The push provider; empty if the device receives no pushes.
+    // The push provider; empty if the device receives no pushes.
     pub provider: String,
-    /// The push token.
+    // The push token.
     pub token: String,
-    /// The public key that encrypts pushes; empty if there is none.
+    // The public key that encrypts pushes; empty if there is none.
     pub p256dh: Vec<u8>,
-    /// Its authentication secret.
+    // Its authentication secret.
     pub auth: Vec<u8>,
-    /// A BCP 47 language tag; empty if unknown.
+    // A BCP 47 language tag; empty if unknown.
     pub language: String,
-    /// Whether notifications omit the message text.
+    // Whether notifications omit the message text.
     pub hide_previews: bool,
+    // Whether the badge in pushes counts a thread's replies until the thread is read.
+    #[uniffi(default)]
+    pub thread_badge: bool,
 }
 
 /// Omits the token and the keys, which are secrets.
@@ -37,21 +40,21 @@ impl fmt::Debug for Registration {
     }
 }
 
-/// A registered device, without its secrets.
+// A registered device, without its secrets.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ListedDevice {
-    /// The device's name.
+    // The device's name.
     pub name: String,
-    /// The push provider; empty if the device receives no pushes.
+    // The push provider; empty if the device receives no pushes.
     pub provider: String,
-    /// The last characters of the push token.
+    // The last characters of the push token.
     pub token_hint: String,
-    /// A BCP 47 language tag; empty if unknown.
+    // A BCP 47 language tag; empty if unknown.
     pub language: String,
-    /// Whether notifications omit the message text.
+    // Whether notifications omit the message text.
     pub hide_previews: bool,
-    /// The time of the last registration, to within a day, in Unix milliseconds.
+    // The time of the last registration, to within a day, in Unix milliseconds.
     pub seen_ms: u64,
 }
 
@@ -79,6 +82,7 @@ pub(crate) async fn register(session: &Session, registration: Registration) -> O
     device.keys = has_keys.then(|| PushKeys::new(registration.p256dh, registration.auth));
     device.language = registration.language;
     device.hide_previews = registration.hide_previews;
+    device.thread_badge = registration.thread_badge;
     to_outcome(session.client.register_device(device).await)
 }
 

@@ -10,16 +10,16 @@ use crate::failure::Failure;
 use crate::stream::{Latest, Received, StreamEvent};
 use crate::types::{Event, Place};
 
-/// An event and its ordinal in the stream.
+// An event and its ordinal in the stream.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Next {
-    /// The ordinal, starting at 1.
+    // The ordinal, starting at 1.
     pub number: u64,
-    /// The entry or gap.
+    // The entry or gap.
     pub event: Event,
 }
 
-/// A channel's entries: in order, without gaps and exactly once. Releasing the object unsubscribes.
+// A channel's entries: in order, without gaps and exactly once. Releasing the object unsubscribes.
 #[derive(Debug, uniffi::Object)]
 pub struct Entries {
     start: Place,
@@ -71,13 +71,13 @@ impl Entries {
 
 #[uniffi::export]
 impl Entries {
-    /// The position after which every entry is delivered.
+    // The position after which every entry is delivered.
     pub fn start(&self) -> Place {
         self.start
     }
 
-    /// Returns the event after number `received` (0 at first), or nothing once the subscription or the client is closed.
-    /// Fails if the cluster has ended the subscription. The call confirms event `received` as processed. Cancel-safe.
+    // Returns the event after number `received` (0 at first), or nothing once the subscription or the client is closed.
+    // Fails if the cluster has ended the subscription. The call confirms event `received` as processed. Cancel-safe.
     pub async fn receive(&self, received: u64) -> Result<Option<Received>, Failure> {
         let mut closed = self.closed.subscribe();
         tokio::select! {
@@ -87,7 +87,7 @@ impl Entries {
         }
     }
 
-    /// Like [`Self::receive`], with the frozen types. Returns nothing instead of failing, see [`Self::ended`].
+    // Like [`Self::receive`], with the frozen types. Returns nothing instead of failing, see [`Self::ended`].
     pub async fn next(&self, received: u64) -> Option<Next> {
         let Received { number, event } = self.receive(received).await.ok()??;
         let event = match event {
@@ -107,7 +107,7 @@ impl Entries {
         Some(Next { number, event })
     }
 
-    /// Confirms an event as processed without requesting the next one.
+    // Confirms an event as processed without requesting the next one.
     pub fn done(&self, number: u64) {
         // Whoever asks for the next one says the same.
         if let Ok(consumer) = self.taking.try_lock()
@@ -118,14 +118,14 @@ impl Entries {
         }
     }
 
-    /// The reason why the cluster ended the subscription, once the stream has ended.
+    // The reason why the cluster ended the subscription, once the stream has ended.
     pub async fn ended(&self) -> Option<String> {
         let consumer = self.taking.lock().await;
         let ended = consumer.subscription.as_ref()?.ended()?;
         Some(ended.text.clone())
     }
 
-    /// Unsubscribes, and wakes any pending `receive`.
+    // Unsubscribes, and wakes any pending `receive`.
     pub async fn end(&self) {
         self.closed.send_replace(true);
         self.taking.lock().await.subscription = None;

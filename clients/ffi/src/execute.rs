@@ -108,6 +108,7 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
             Ok(Reply::Done)
         }
         Command::EraseStore => Ok(client.sign_out_locally().await.map(|()| Reply::Done)?),
+        Command::NextThreads { version } => threads::next(session, version).await,
     }
 }
 
@@ -272,6 +273,7 @@ async fn query_send(client: &Client, group: &GroupId, channel: &ChannelId, id: u
 }
 
 #[expect(deprecated, reason = "the released commands keep their behaviour")]
+#[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 async fn on_message(
     session: &Session,
     (group, channel): &(GroupId, ChannelId),
@@ -322,6 +324,13 @@ async fn on_message(
         }
         C::PinMessage => return to_outcome(client.pin_message(group, channel, target).await),
         C::UnpinMessage => return to_outcome(client.unpin_message(group, channel, target).await),
+        C::UpdateThread { follow, read } => {
+            return to_outcome(
+                client
+                    .update_thread(group, channel, target, follow, Seq(read))
+                    .await,
+            );
+        }
         C::ReadThread { anchor, after, limit } => {
             let read = client.thread(group, channel, target, Seq(anchor), direction(after), limit);
             let thread_page = read.await?;

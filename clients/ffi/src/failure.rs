@@ -2,44 +2,44 @@
 
 use throng_client::{CloseReason, Code, ConnectError, NameError, RequestError, StoreError};
 
-/// The error of every exported operation.
+// The error of every exported operation.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
 pub enum Failure {
-    /// A request has failed, after all retries.
+    // A request has failed, after all retries.
     #[error("{detail}")]
     Refused {
-        /// The name of the error code; always present.
+        // The name of the error code; always present.
         code: Option<String>,
-        /// Whether a retry may succeed later.
+        // Whether a retry may succeed later.
         is_temporary: bool,
-        /// Whether the request may have taken effect anyway.
+        // Whether the request may have taken effect anyway.
         outcome_unknown: bool,
-        /// A human-readable description.
+        // A human-readable description.
         detail: String,
     },
-    /// The session was refused or is closed.
+    // The session was refused or is closed.
     #[error("{detail}")]
     Closed {
-        /// The name of the error code; always present.
+        // The name of the error code; always present.
         code: Option<String>,
-        /// A human-readable description.
+        // A human-readable description.
         detail: String,
     },
-    /// An invalid configuration, or a local failure.
+    // An invalid configuration, or a local failure.
     #[error("{detail}")]
     Wrong {
-        /// A human-readable description.
+        // A human-readable description.
         detail: String,
     },
 }
 
-/// The token source has failed; the client retries.
+// The token source has failed; the client retries.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
 pub enum NoToken {
-    /// The reason for the failure.
+    // The reason for the failure.
     #[error("{detail}")]
     Because {
-        /// A human-readable description.
+        // A human-readable description.
         detail: String,
     },
 }

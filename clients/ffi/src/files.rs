@@ -4,10 +4,9 @@ use throng_client::{FileId, FileUrls, UploadUrl};
 
 use crate::command::Reply;
 
-/// A file of a message.
+// A file of a message.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct Attachment {
     pub id: u64,
     pub name: String,

@@ -85,7 +85,7 @@ impl Process {
     }
 }
 
-/// A guard during which the library's threads are paused.
+// A guard during which the library's threads are paused.
 #[derive(Debug, uniffi::Object)]
 pub struct Paused {
     resume: SyncSender<()>,
@@ -93,15 +93,15 @@ pub struct Paused {
 
 #[uniffi::export]
 impl Paused {
-    /// Resumes the threads. Call it in the parent only.
+    // Resumes the threads. Call it in the parent only.
     pub fn resume(&self) {
         // The receiver is gone if there was nothing to pause.
         let _ = self.resume.try_send(());
     }
 }
 
-/// Pauses the library's threads at a point where they hold no process-wide lock, such as SQLite's, which the child
-/// could never release.
+// Pauses the library's threads at a point where they hold no process-wide lock, such as SQLite's, which the child
+// could never release.
 #[uniffi::export]
 pub fn pause_for_fork() -> Paused {
     let process = Process::current();

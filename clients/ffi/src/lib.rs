@@ -3,7 +3,8 @@
 //! Requests share one entry point, [`Client::submit`], because each exported function adds generated code to every
 //! application. The crate has no session logic: it delegates to [`throng_client`]. The entry points with frozen types,
 //! such as [`Client::request`], are translations of the current ones.
-#![warn(missing_docs)]
+//!
+//! Exported items have plain comments, because UniFFI would store doc comments in the library for phones.
 
 mod call;
 mod channels;
@@ -76,7 +77,7 @@ pub use start::{Config, StartOptions, Tokens, delete_store};
 pub use state::{SessionState, Transport};
 pub use stream::{Received, Signal, Skip, SkipReason, StreamEvent};
 pub use subscriber::Subscriber;
-pub use threads::ThreadSummary;
+pub use threads::{ThreadSummary, UserThread};
 pub use types::{Ack, Entry, Event, Page, Place, Unread};
 pub use unsent::Unsent;
 pub use uploads::{Upload, UploadRequest, Uploads};

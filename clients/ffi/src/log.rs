@@ -15,41 +15,41 @@ use crate::threads::ThreadSummary;
 use crate::types::parse_name;
 use crate::types::{Place, convert, parse, texts};
 
-/// A message to send.
+// A message to send.
 #[derive(Debug, Clone, Default, uniffi::Record)]
 #[non_exhaustive]
 pub struct Outgoing {
-    /// The body, opaque.
+    // The body, opaque.
     pub body: Vec<u8>,
-    /// The idempotency key; generated if absent.
+    // The idempotency key; generated if absent.
     pub id: Option<u64>,
-    /// The application-defined content type; empty for none.
+    // The application-defined content type; empty for none.
     pub content_type: String,
-    /// The quoted message.
+    // The quoted message.
     pub quote: Option<Quote>,
-    /// The mentioned members.
+    // The mentioned members.
     pub mentions: Mentions,
-    /// The only users besides the sender who can read the message; empty for everyone.
+    // The only users besides the sender who can read the message; empty for everyone.
     pub targets: Vec<String>,
-    /// Excludes the message from unread counts.
+    // Excludes the message from unread counts.
     pub uncounted: bool,
-    /// Under overload, the message is refused before others and then retried.
+    // Under overload, the message is refused before others and then retried.
     pub low_priority: bool,
-    /// The initial key-value extensions.
+    // The initial key-value extensions.
     pub expansion: HashMap<String, String>,
-    /// Replaces the body in push notifications; empty for none.
+    // Replaces the body in push notifications; empty for none.
     #[uniffi(default)]
     pub push_text: String,
-    /// Sends no push notification for the message.
+    // Sends no push notification for the message.
     #[uniffi(default)]
     pub silent: bool,
-    /// Makes the message a reply in the thread of this root.
+    // Makes the message a reply in the thread of this root.
     #[uniffi(default)]
     pub thread: Option<Place>,
-    /// Shows a reply in the channel too, where it counts as unread.
+    // Shows a reply in the channel too, where it counts as unread.
     #[uniffi(default)]
     pub also_in_channel: bool,
-    /// Stored uploads of this user and channel. The body is their caption.
+    // Stored uploads of this user and channel. The body is their caption.
     #[uniffi(default)]
     pub attachments: Vec<Attachment>,
 }
@@ -105,13 +105,13 @@ pub(crate) fn sorted(pairs: HashMap<String, String>) -> Vec<(String, String)> {
     pairs
 }
 
-/// A reference to a quoted message.
+// A reference to a quoted message.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Quote {
-    /// The original's channel; absent for the channel of the quoting message.
+    // The original's channel; absent for the channel of the quoting message.
     pub channel: Option<String>,
-    /// The original's position.
+    // The original's position.
     pub place: Place,
 }
 
@@ -124,17 +124,17 @@ impl From<&throng_client::Quote> for Quote {
     }
 }
 
-/// The members that a message mentions.
+// The members that a message mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Mentions {
-    /// Every member.
+    // Every member.
     pub all: bool,
-    /// The holders of these roles.
+    // The holders of these roles.
     pub roles: Vec<String>,
-    /// The members of these user groups.
+    // The members of these user groups.
     pub user_groups: Vec<String>,
-    /// Individual users.
+    // Individual users.
     pub users: Vec<String>,
 }
 
@@ -150,23 +150,23 @@ impl Mentions {
     }
 }
 
-/// The kind of a log entry.
+// The kind of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum EntryKind {
-    /// A message.
+    // A message.
     Message,
-    /// An edit of a message.
+    // An edit of a message.
     Modify,
-    /// A recall of a message.
+    // A recall of a message.
     Recall,
-    /// A deletion of a message.
+    // A deletion of a message.
     Delete,
-    /// A change to a message's key-value extensions.
+    // A change to a message's key-value extensions.
     Expand,
-    /// A notice that a quoted message of another channel has changed.
+    // A notice that a quoted message of another channel has changed.
     Quoted,
-    /// A kind that this version does not know.
+    // A kind that this version does not know.
     Other,
 }
 
@@ -185,21 +185,21 @@ impl EntryKind {
     }
 }
 
-/// The reason why a message has no content.
+// The reason why a message has no content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum GoneReason {
-    /// It was recalled.
+    // It was recalled.
     Recalled,
-    /// It was deleted for everyone.
+    // It was deleted for everyone.
     Deleted,
-    /// It is targeted at other users.
+    // It is targeted at other users.
     Targeted,
-    /// Retention has removed it.
+    // Retention has removed it.
     Retention,
-    /// The user has no access to its channel.
+    // The user has no access to its channel.
     NoPermission,
-    /// A reason that this version does not know.
+    // A reason that this version does not know.
     Other,
 }
 
@@ -217,17 +217,17 @@ impl GoneReason {
     }
 }
 
-/// One reaction to a message, according to the message's keys.
+// One reaction to a message, according to the message's keys.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Reaction {
-    /// The reaction, usually an emoji.
+    // The reaction, usually an emoji.
     pub reaction: String,
-    /// The number of members who have set it.
+    // The number of members who have set it.
     pub count: u32,
-    /// Their names, except those of other users that are too long for a key.
+    // Their names, except those of other users that are too long for a key.
     pub users: Vec<String>,
-    /// Whether this client's user is among them.
+    // Whether this client's user is among them.
     pub is_mine: bool,
 }
 
@@ -246,71 +246,71 @@ impl Reaction {
     }
 }
 
-/// A log entry: a message, or a change to one.
+// A log entry: a message, or a change to one.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct LogEntry {
-    /// The entry's position.
+    // The entry's position.
     pub place: Place,
-    /// The server timestamp, in Unix milliseconds.
+    // The server timestamp, in Unix milliseconds.
     pub ts_ms: u64,
-    /// The entry's kind.
+    // The entry's kind.
     pub kind: EntryKind,
-    /// The kind's number on the wire.
+    // The kind's number on the wire.
     pub kind_number: u8,
-    /// The sender's idempotency key.
+    // The sender's idempotency key.
     pub id: u64,
-    /// The sender's name.
+    // The sender's name.
     pub sender: String,
-    /// The body. For a change, the current body of the target message.
+    // The body. For a change, the current body of the target message.
     pub body: Vec<u8>,
-    /// For a change, the sequence number of the target message; otherwise 0.
+    // For a change, the sequence number of the target message; otherwise 0.
     pub target: u64,
-    /// For a message, the last change that it includes. For a change, the target's previous change. 0 if there is none.
+    // For a message, the last change that it includes. For a change, the target's previous change. 0 if there is none.
     pub version: u64,
-    /// The reason why the content is missing, if it is.
+    // The reason why the content is missing, if it is.
     pub gone: Option<GoneReason>,
-    /// The application-defined content type; empty for none.
+    // The application-defined content type; empty for none.
     pub content_type: String,
-    /// The quoted message.
+    // The quoted message.
     pub quote: Option<Quote>,
-    /// The mentioned members.
+    // The mentioned members.
     pub mentions: Mentions,
-    /// The only users besides the sender who can read the message; empty for everyone.
+    // The only users besides the sender who can read the message; empty for everyone.
     pub targets: Vec<String>,
-    /// Whether the message is excluded from unread counts.
+    // Whether the message is excluded from unread counts.
     pub uncounted: bool,
-    /// Whether the message was sent with low priority.
+    // Whether the message was sent with low priority.
     pub low_priority: bool,
-    /// For a message, its key-value extensions. For a change to them, the pairs that it set.
+    // For a message, its key-value extensions. For a change to them, the pairs that it set.
     pub expansion: HashMap<String, String>,
-    /// For a change to the extensions, the keys that it removed.
+    // For a change to the extensions, the keys that it removed.
     pub removed_keys: Vec<String>,
-    /// Whether the message has too many extensions to include; they must be read separately.
+    // Whether the message has too many extensions to include; they must be read separately.
     pub expansion_incomplete: bool,
-    /// Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
+    // Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
     pub is_system: bool,
-    /// The reactions among `expansion`.
+    // The reactions among `expansion`.
     pub reactions: Vec<Reaction>,
-    /// The time of the message's last edit, in Unix milliseconds.
+    // The time of the message's last edit, in Unix milliseconds.
     #[uniffi(default)]
     pub edited_ms: Option<u64>,
-    /// The message's published reaction counts, in the order of first use.
+    // The message's published reaction counts, in the order of first use.
     #[uniffi(default)]
     pub reaction_counts: Vec<ReactionCount>,
-    /// Only in a channel view: the reactions to display, which include the user's unpublished changes.
+    // Only in a channel view: the reactions to display, which include the user's unpublished changes.
     #[uniffi(default)]
     pub shown_reactions: Vec<ShownReaction>,
-    /// For a reply in a thread: its root.
+    // For a reply in a thread: its root.
     #[uniffi(default)]
     pub thread_root: Option<Place>,
-    /// For a message with replies: their summary.
+    // For a message with replies: their summary.
     #[uniffi(default)]
     pub replies: Option<ThreadSummary>,
-    /// For a pinned message: the time of the pin, in Unix milliseconds.
+    // For a pinned message: the time of the pin, in Unix milliseconds.
     #[uniffi(default)]
     pub pinned_ms: Option<u64>,
-    /// The message's files.
+    // The message's files.
     #[uniffi(default)]
     pub attachments: Vec<Attachment>,
 }
@@ -365,15 +365,15 @@ impl LogEntry {
     }
 }
 
-/// A page of entries.
+// A page of entries.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct EntryPage {
-    /// The entries, oldest first.
+    // The entries, oldest first.
     pub entries: Vec<LogEntry>,
-    /// The position of the channel's newest entry.
+    // The position of the channel's newest entry.
     pub head: Place,
-    /// The sequence number of the oldest retained entry.
+    // The sequence number of the oldest retained entry.
     pub oldest: u64,
 }
 
@@ -391,27 +391,27 @@ impl EntryPage {
     }
 }
 
-/// The blocks of 300 entries that have changed in a range of the log.
+// The blocks of 300 entries that have changed in a range of the log.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct BlockVersions {
-    /// The position of the channel's newest entry.
+    // The position of the channel's newest entry.
     pub head: Place,
-    /// The sequence number of the oldest retained entry.
+    // The sequence number of the oldest retained entry.
     pub oldest: u64,
-    /// The result is complete up to this sequence number; the rest of the range needs another request.
+    // The result is complete up to this sequence number; the rest of the range needs another request.
     pub through: u64,
-    /// The changed blocks, ascending.
+    // The changed blocks, ascending.
     pub changed: Vec<ChangedBlock>,
 }
 
-/// A block with a changed message.
+// A block with a changed message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ChangedBlock {
-    /// The block's index.
+    // The block's index.
     pub block: u64,
-    /// The sequence number of the latest change to any of its messages.
+    // The sequence number of the latest change to any of its messages.
     pub version: u64,
 }
 

@@ -17,33 +17,33 @@ use crate::fork::Process;
 /// The records that wait for the handler. Further ones are only counted.
 const QUEUED_MAX: usize = 256;
 
-/// The severity of a log record.
+// The severity of a log record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, uniffi::Enum)]
 #[non_exhaustive]
 pub enum LogLevel {
-    /// A failure that may have lost local data.
+    // A failure that may have lost local data.
     Error,
-    /// A failure that the client works around.
+    // A failure that the client works around.
     Warning,
-    /// A change of the connection.
+    // A change of the connection.
     Info,
-    /// A detail for troubleshooting.
+    // A detail for troubleshooting.
     Debug,
 }
 
-/// A log line. It contains neither tokens nor message texts.
+// A log line. It contains neither tokens nor message texts.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct LogRecord {
-    /// The severity.
+    // The severity.
     pub level: LogLevel,
-    /// The module that has written it.
+    // The module that has written it.
     pub target: String,
-    /// The text, followed by fields as `name=value`.
+    // The text, followed by fields as `name=value`.
     pub message: String,
 }
 
-/// Sets the most verbose level that this process logs; nothing turns logging off.
+// Sets the most verbose level that this process logs; nothing turns logging off.
 #[uniffi::export]
 pub fn set_log_level(level: Option<LogLevel>) {
     Process::current().logs.lock().level = level;
@@ -51,7 +51,7 @@ pub fn set_log_level(level: Option<LogLevel>) {
     let _ = tracing::subscriber::set_global_default(Forwarder);
 }
 
-/// Blocks until there is a log record, and returns the oldest.
+// Blocks until there is a log record, and returns the oldest.
 #[uniffi::export]
 pub fn next_log() -> LogRecord {
     let logs = &Process::current().logs;

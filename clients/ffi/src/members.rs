@@ -7,13 +7,13 @@ use crate::execute::Outcome;
 use crate::types::parse_name;
 use crate::types::{convert, parse, texts};
 
-/// A member of a group.
+// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Member {
-    /// The user's name.
+    // The user's name.
     pub user: String,
-    /// The user's roles.
+    // The user's roles.
     pub roles: Vec<String>,
 }
 
@@ -26,39 +26,39 @@ impl From<throng_client::Member> for Member {
     }
 }
 
-/// A page of members.
+// A page of members.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct MemberPage {
-    /// The members. A page may be short, even empty, while `next` is set.
+    // The members. A page may be short, even empty, while `next` is set.
     pub members: Vec<Member>,
-    /// The cursor of the next page; absent on the last one.
+    // The cursor of the next page; absent on the last one.
     pub next: Option<String>,
-    /// The number of members of the whole group.
+    // The number of members of the whole group.
     pub count: u64,
 }
 
-/// A user's profile. Unset fields are empty.
+// A user's profile. Unset fields are empty.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Profile {
-    /// The user's name.
+    // The user's name.
     pub user: String,
-    /// The name to display.
+    // The name to display.
     pub display_name: String,
-    /// The URL of the user's picture.
+    // The URL of the user's picture.
     pub avatar_url: String,
-    /// Application-defined text.
+    // Application-defined text.
     pub data: String,
 }
 
-/// The profile of a group or a channel. Unset fields are empty.
+// The profile of a group or a channel. Unset fields are empty.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Heading {
-    /// The name to display.
+    // The name to display.
     pub title: String,
-    /// The description.
+    // The description.
     pub topic: String,
 }
 

@@ -10,22 +10,21 @@ use crate::failure::Failure;
 use crate::files::Attachment;
 use crate::types::{Place, convert, parse_name};
 
-/// The options of a ban. Without an end or a duration, it is permanent.
+// The options of a ban. Without an end or a duration, it is permanent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct BanTerms {
-    /// The end of the ban, in Unix milliseconds by the cluster's clock.
+    // The end of the ban, in Unix milliseconds by the cluster's clock.
     pub until_ms: Option<u64>,
-    /// The duration of the ban, which takes precedence over `until_ms`.
+    // The duration of the ban, which takes precedence over `until_ms`.
     pub duration_ms: Option<u64>,
-    /// How far back the user's messages are deleted.
+    // How far back the user's messages are deleted.
     pub delete_messages_ms: u64,
 }
 
-/// A ban that is in effect.
+// A ban that is in effect.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct BannedUser {
     pub user: String,
     pub until_ms: Option<u64>,
@@ -34,10 +33,9 @@ pub struct BannedUser {
     pub is_locked: bool,
 }
 
-/// The open report of a message.
+// The open report of a message.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct ReportedMessage {
     pub channel: String,
     pub place: Place,
@@ -49,10 +47,9 @@ pub struct ReportedMessage {
     pub attachments: Vec<Attachment>,
 }
 
-/// A message's body at the time of a report.
+// A message's body at the time of a report.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct ReportedVersion {
     pub reported_ms: u64,
     pub body: Vec<u8>,

@@ -13,7 +13,7 @@ use crate::runtime::runtime;
 use crate::stream::{Latest, Received, StreamEvent};
 use crate::types::texts;
 
-/// A client's incoming signals, its profile changes or its inbox, for one reader.
+// A client's incoming signals, its profile changes or its inbox, for one reader.
 #[derive(Debug, uniffi::Object)]
 pub struct Notices {
     stream: Mutex<(Source, Latest)>,
@@ -74,8 +74,8 @@ impl Notices {
 
 #[uniffi::export]
 impl Notices {
-    /// Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
-    /// inbox can fail. Cancel-safe.
+    // Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
+    // inbox can fail. Cancel-safe.
     pub async fn receive(&self, received: u64) -> Result<Option<Received>, Failure> {
         let mut closed = self.closed.subscribe();
         {
@@ -95,7 +95,7 @@ impl Notices {
         Ok(None)
     }
 
-    /// Closes the stream, and wakes any pending `receive`.
+    // Closes the stream, and wakes any pending `receive`.
     pub fn end(&self) {
         self.closed.send_replace(true);
         // A pending `receive` holds the lock, and calls this again.

@@ -9,81 +9,85 @@ use crate::execute::{Outcome, to_outcome};
 use crate::failure::Failure;
 use crate::types::parse_name;
 
-/// A command for the notification settings of a scope. The reply is `Done` unless another is named.
+// A command for the notification settings of a scope. The reply is `Done` unless another is named.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 pub enum NotifyCommand {
-    /// Reads the settings. Reply: `FoundNotifications`.
+    // Reads the settings. Reply: `FoundNotifications`.
     Read,
-    /// Sets the user's level, optionally until a time by the cluster's clock; without a level, removes it.
+    // Sets the user's level, optionally until a time by the cluster's clock; without a level, removes it.
     SetLevel {
         level: Option<String>,
         until_ms: Option<u64>,
     },
-    /// Sets the user's level for a time.
-    SetLevelFor { level: String, duration_ms: u64 },
-    /// Sets the default of a group or channel; without a level, removes it.
-    SetDefault { level: Option<String> },
+    // Sets the user's level for a time.
+    SetLevelFor {
+        level: String,
+        duration_ms: u64,
+    },
+    // Sets the default of a group or channel; without a level, removes it.
+    SetDefault {
+        level: Option<String>,
+    },
 }
 
-/// The notification settings that apply in a scope.
+// The notification settings that apply in a scope.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct NotificationSettings {
-    /// The level at the time of the response, with quiet hours applied.
+    // The level at the time of the response, with quiet hours applied.
     pub current: EffectiveLevel,
-    /// The user's setting for the channel.
+    // The user's setting for the channel.
     pub channel_setting: Option<NotifySetting>,
-    /// The user's setting for the group.
+    // The user's setting for the group.
     pub group_setting: Option<NotifySetting>,
-    /// The user's global level.
+    // The user's global level.
     pub global_setting: Option<NotifySetting>,
-    /// The channel's default.
+    // The channel's default.
     pub channel_default: Option<String>,
-    /// The group's default.
+    // The group's default.
     pub group_default: Option<String>,
-    /// The app's default.
+    // The app's default.
     pub app_default: Option<String>,
-    /// The user's quiet hours.
+    // The user's quiet hours.
     pub quiet_hours: Option<QuietHours>,
 }
 
-/// A level that the user has chosen.
+// A level that the user has chosen.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct NotifySetting {
-    /// The level.
+    // The level.
     pub level: String,
-    /// Its expiry, in Unix milliseconds.
+    // Its expiry, in Unix milliseconds.
     pub until_ms: Option<u64>,
 }
 
-/// A level and its origin.
+// A level and its origin.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct EffectiveLevel {
-    /// The level.
+    // The level.
     pub level: String,
-    /// The deciding rule.
+    // The deciding rule.
     pub rule: String,
-    /// The expiry of the deciding setting, in Unix milliseconds.
+    // The expiry of the deciding setting, in Unix milliseconds.
     pub until_ms: Option<u64>,
 }
 
-/// A period of the day in which the user's level is lowered.
+// A period of the day in which the user's level is lowered.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct QuietHours {
-    /// The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
+    // The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
     pub days: u8,
-    /// The first minute of a period, since midnight.
+    // The first minute of a period, since midnight.
     pub start: u16,
-    /// The first minute after it.
+    // The first minute after it.
     pub end: u16,
-    /// The IANA name of the time zone.
+    // The IANA name of the time zone.
     pub zone: String,
-    /// The highest level during a period.
+    // The highest level during a period.
     pub level: String,
 }
 

@@ -13,10 +13,9 @@ use crate::files::Attachment;
 use crate::log::{Outgoing, Quote};
 use crate::types::{Place, convert};
 
-/// A file on this device, which the outbox copies and uploads.
+// A file on this device, which the outbox copies and uploads.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct LocalFile {
     pub path: String,
     pub media_type: String,
@@ -43,31 +42,31 @@ impl From<LocalFile> for throng_client::LocalFile {
     }
 }
 
-/// A message in the outbox.
+// A message in the outbox.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct PendingMessage {
-    /// The destination group.
+    // The destination group.
     pub group: String,
-    /// The destination channel.
+    // The destination channel.
     pub channel: String,
-    /// The idempotency key.
+    // The idempotency key.
     pub id: u64,
-    /// When the user wrote it, in Unix milliseconds by this device's clock.
+    // When the user wrote it, in Unix milliseconds by this device's clock.
     pub created_ms: u64,
-    /// The body.
+    // The body.
     pub body: Vec<u8>,
-    /// The application-defined content type; empty for none.
+    // The application-defined content type; empty for none.
     pub content_type: String,
-    /// The quoted message.
+    // The quoted message.
     pub quote: Option<Quote>,
-    /// For a reply in a thread: its root.
+    // For a reply in a thread: its root.
     pub thread_root: Option<Place>,
-    /// The message's files, including those that are not uploaded yet.
+    // The message's files, including those that are not uploaded yet.
     pub attachments: Vec<Attachment>,
-    /// The paths of the outbox's copies, by the id of an attachment or thumbnail.
+    // The paths of the outbox's copies, by the id of an attachment or thumbnail.
     pub local_paths: HashMap<u64, String>,
-    /// How far it has got.
+    // How far it has got.
     pub status: SendStatus,
 }
 
@@ -92,18 +91,20 @@ impl From<&throng_client::PendingMessage> for PendingMessage {
     }
 }
 
-/// The progress of a [`PendingMessage`].
+// The progress of a [`PendingMessage`].
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 pub enum SendStatus {
-    /// It waits for a connection, or for an earlier message.
+    // It waits for a connection, or for an earlier message.
     Waiting,
-    /// Its files are being uploaded. The numbers are bytes.
-    Uploading { sent: u64, total: u64 },
-    /// It waits for its ack.
+    // Its files are being uploaded. The numbers are bytes.
+    Uploading {
+        sent: u64,
+        total: u64,
+    },
+    // It waits for its ack.
     Sending,
-    /// It stays until it is retried or cancelled. The fields are those of a refusal.
+    // It stays until it is retried or cancelled. The fields are those of a refusal.
     Failed {
         code: String,
         is_temporary: bool,
@@ -129,17 +130,17 @@ impl From<throng_client::SendStatus> for SendStatus {
     }
 }
 
-/// The result of cancelling a pending message.
+// The result of cancelling a pending message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum CancelOutcome {
-    /// The message will never be stored.
+    // The message will never be stored.
     Cancelled,
-    /// It was too late: the message is stored.
+    // It was too late: the message is stored.
     Stored,
-    /// There are no further attempts, but an earlier one may have arrived.
+    // There are no further attempts, but an earlier one may have arrived.
     MayBeStored,
-    /// The outbox has no such message.
+    // The outbox has no such message.
     NotFound,
 }
 
@@ -156,20 +157,20 @@ impl From<throng_client::CancelOutcome> for Reply {
     }
 }
 
-/// A snapshot of the outbox.
+// A snapshot of the outbox.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct OutboxView {
-    /// Grows with every update.
+    // Grows with every update.
     pub version: u64,
-    /// The messages, in the order of writing.
+    // The messages, in the order of writing.
     pub messages: Vec<PendingMessage>,
 }
 
-/// A live view of the outbox, for one reader. It does not keep its client open.
+// A live view of the outbox, for one reader. It does not keep its client open.
 #[derive(Debug, uniffi::Object)]
 pub struct Outbox {
-    /// The outbox and the version of its last snapshot.
+    // The outbox and the version of its last snapshot.
     current: Mutex<(watch::Receiver<throng_client::Outbox>, u64)>,
     state: watch::Receiver<throng_client::State>,
     ended: CancellationToken,
@@ -187,8 +188,8 @@ impl Outbox {
 
 #[uniffi::export]
 impl Outbox {
-    /// Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
-    /// closed. Cancel-safe.
+    // Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
+    // closed. Cancel-safe.
     pub async fn next(&self, version: Option<u64>) -> Option<OutboxView> {
         let (outbox, current) = &mut *self.current.lock().await;
         if version == Some(*current) {
@@ -207,7 +208,7 @@ impl Outbox {
         })
     }
 
-    /// Closes the view, and wakes any pending `next`.
+    // Closes the view, and wakes any pending `next`.
     pub fn end(&self) {
         self.ended.cancel();
     }

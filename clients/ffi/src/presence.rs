@@ -6,15 +6,15 @@ use crate::command::Reply;
 use crate::execute::Outcome;
 use crate::types::{convert, parse, texts};
 
-/// The typists and viewers of a channel.
+// The typists and viewers of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Audience {
-    /// Up to three of the other users who are typing.
+    // Up to three of the other users who are typing.
     pub typists: Vec<String>,
-    /// The approximate number of other users who are typing, including the named ones.
+    // The approximate number of other users who are typing, including the named ones.
     pub typing: u32,
-    /// The approximate number of subscribed sessions, if it is known.
+    // The approximate number of subscribed sessions, if it is known.
     pub viewers: Option<u32>,
 }
 
@@ -28,15 +28,15 @@ impl From<&throng_client::Audience> for Audience {
     }
 }
 
-/// Whether a user has an open session.
+// Whether a user has an open session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum OnlineState {
-    /// The user has one.
+    // The user has one.
     Online,
-    /// The user has none.
+    // The user has none.
     Offline,
-    /// The user is not a member, or the cluster cannot determine the state.
+    // The user is not a member, or the cluster cannot determine the state.
     Unknown,
 }
 

@@ -7,15 +7,15 @@ use crate::execute::Outcome;
 use crate::types::Place;
 use crate::types::parse_name;
 
-/// The message of a shown notification.
+// The message of a shown notification.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ShownMessage {
-    /// The message's group.
+    // The message's group.
     pub group: String,
-    /// Its channel.
+    // Its channel.
     pub channel: String,
-    /// Its position.
+    // Its position.
     pub place: Place,
 }
 

@@ -4,19 +4,19 @@ use std::time::UNIX_EPOCH;
 
 use throng_client::{Class, Code, RequestError};
 
-/// A rate limit that delays requests, or has refused one.
+// A rate limit that delays requests, or has refused one.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct RateLimit {
-    /// The name of its scope, such as `channel`.
+    // The name of its scope, such as `channel`.
     pub scope: String,
-    /// The name of its kind, such as `slow_mode`.
+    // The name of its kind, such as `slow_mode`.
     pub kind: String,
-    /// When it admits the next request, in Unix milliseconds by this device's clock.
+    // When it admits the next request, in Unix milliseconds by this device's clock.
     pub until_ms: u64,
-    /// The group of the waiting requests.
+    // The group of the waiting requests.
     pub group: Option<String>,
-    /// Their channel.
+    // Their channel.
     pub channel: Option<String>,
 }
 
@@ -33,7 +33,7 @@ impl From<&throng_client::RateLimit> for RateLimit {
     }
 }
 
-/// Returns the limit of a failure with the code `rate_limited`, given its `detail`.
+// Returns the limit of a failure with the code `rate_limited`, given its `detail`.
 #[uniffi::export]
 pub fn rate_limit_of(detail: String) -> Option<RateLimit> {
     let error = RequestError {

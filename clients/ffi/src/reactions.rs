@@ -6,25 +6,25 @@ use crate::command::Reply;
 use crate::execute::Outcome;
 use crate::types::texts;
 
-/// A reaction with its published number of reactors.
+// A reaction with its published number of reactors.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ReactionCount {
-    /// An emoji, or a name that the app defines.
+    // An emoji, or a name that the app defines.
     pub reaction: String,
-    /// The number of reactors.
+    // The number of reactors.
     pub count: u64,
 }
 
-/// A reaction as a channel view displays it.
+// A reaction as a channel view displays it.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ShownReaction {
-    /// An emoji, or a name that the app defines.
+    // An emoji, or a name that the app defines.
     pub reaction: String,
-    /// The number of reactors.
+    // The number of reactors.
     pub count: u64,
-    /// Whether this client's user is among them.
+    // Whether this client's user is among them.
     pub is_own: bool,
 }
 

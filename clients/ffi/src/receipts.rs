@@ -10,10 +10,10 @@ use crate::execute::Outcome;
 use crate::failure::Failure;
 use crate::types::Place;
 
-/// A watch of a channel's read receipts. Releasing the object ends it.
+// A watch of a channel's read receipts. Releasing the object ends it.
 #[derive(Debug, uniffi::Object)]
 pub struct LiveReceipts {
-    /// Nothing once it has ended.
+    // Nothing once it has ended.
     live: watch::Sender<Option<throng_client::LiveReceipts>>,
 }
 
@@ -26,7 +26,7 @@ impl LiveReceipts {
 
 #[uniffi::export]
 impl LiveReceipts {
-    /// Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
+    // Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
     pub async fn next(
         &self,
         last: Option<HashMap<String, Place>>,
@@ -45,7 +45,7 @@ impl LiveReceipts {
         }
     }
 
-    /// Ends the watch, and fails any pending `next`.
+    // Ends the watch, and fails any pending `next`.
     pub fn end(&self) {
         self.live.send_replace(None);
     }

@@ -4,17 +4,17 @@ use throng_client::{ChannelId, Position, RoleId};
 
 use crate::types::{Place, convert, read_position, texts};
 
-/// A channel of a group.
+// A channel of a group.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct GroupChannel {
-    /// The channel's name.
+    // The channel's name.
     pub channel: String,
-    /// Whether the channel is restricted to its access list.
+    // Whether the channel is restricted to its access list.
     pub is_private: bool,
-    /// Whether the channel is read-only.
+    // Whether the channel is read-only.
     pub is_archived: bool,
-    /// Whether this is the channel to open first.
+    // Whether this is the channel to open first.
     pub is_default: bool,
 }
 
@@ -29,15 +29,15 @@ impl From<throng_client::GroupChannel> for GroupChannel {
     }
 }
 
-/// A member's permissions, roles and mute status.
+// A member's permissions, roles and mute status.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Rights {
-    /// The permissions, by their names in the Server API.
+    // The permissions, by their names in the Server API.
     pub permissions: Vec<String>,
-    /// The user's roles.
+    // The user's roles.
     pub roles: Vec<String>,
-    /// The end of the user's mute in Unix milliseconds, if the user is muted.
+    // The end of the user's mute in Unix milliseconds, if the user is muted.
     pub muted_until_ms: Option<u64>,
 }
 
@@ -51,13 +51,13 @@ impl From<throng_client::Rights> for Rights {
     }
 }
 
-/// The result of a kick or a mute.
+// The result of a kick or a mute.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Fence {
-    /// Channels in which it takes effect only when their shard is reachable again.
+    // Channels in which it takes effect only when their shard is reachable again.
     pub pending: Vec<String>,
-    /// The number of further pending channels that are not listed.
+    // The number of further pending channels that are not listed.
     pub more: u32,
 }
 
@@ -70,17 +70,17 @@ impl From<throng_client::Fenced> for Fence {
     }
 }
 
-/// A page of the messages that mention the user.
+// A page of the messages that mention the user.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct MentionPage {
-    /// The mentions, newest first.
+    // The mentions, newest first.
     pub mentions: Vec<Mention>,
-    /// The cursor for the next call.
+    // The cursor for the next call.
     pub next: String,
-    /// Whether more mentions may be available now.
+    // Whether more mentions may be available now.
     pub more: bool,
-    /// The number of shards that did not respond. A later call with `next` returns their mentions.
+    // The number of shards that did not respond. A later call with `next` returns their mentions.
     pub missing: u32,
 }
 
@@ -95,25 +95,25 @@ impl From<throng_client::MentionResults> for MentionPage {
     }
 }
 
-/// A message that mentions the user.
+// A message that mentions the user.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Mention {
-    /// The message's channel.
+    // The message's channel.
     pub channel: String,
-    /// The message's position.
+    // The message's position.
     pub place: Place,
-    /// The time of the message, or of the edit that added the mention, in Unix milliseconds.
+    // The time of the message, or of the edit that added the mention, in Unix milliseconds.
     pub ts_ms: u64,
-    /// The sender's name.
+    // The sender's name.
     pub sender: String,
-    /// Whether it mentions every member.
+    // Whether it mentions every member.
     pub by_all: bool,
-    /// Whether it mentions one of the user's roles.
+    // Whether it mentions one of the user's roles.
     pub by_role: bool,
-    /// Whether it mentions one of the user's user groups.
+    // Whether it mentions one of the user's user groups.
     pub by_user_group: bool,
-    /// Whether it mentions the user by name.
+    // Whether it mentions the user by name.
     pub by_name: bool,
 }
 
@@ -132,19 +132,19 @@ impl From<throng_client::Mention> for Mention {
     }
 }
 
-/// The unread counts of a channel.
+// The unread counts of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct ChannelUnread {
-    /// The channel's name.
+    // The channel's name.
     pub channel: String,
-    /// The number of unread messages.
+    // The number of unread messages.
     pub unread: u64,
-    /// The number of unread messages that mention the user.
+    // The number of unread messages that mention the user.
     pub mentions: u64,
-    /// The last entry included in the counts.
+    // The last entry included in the counts.
     pub head: Place,
-    /// The read position; seq 0 if nothing was read.
+    // The read position; seq 0 if nothing was read.
     pub read: Place,
 }
 
@@ -165,15 +165,15 @@ impl From<throng_client::UnreadChannel> for ChannelUnread {
     }
 }
 
-/// The unread counts of a group.
+// The unread counts of a group.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct GroupUnread {
-    /// The group's name.
+    // The group's name.
     pub group: String,
-    /// The number of unread messages in all its channels.
+    // The number of unread messages in all its channels.
     pub unread: u64,
-    /// The number of unread messages that mention the user.
+    // The number of unread messages that mention the user.
     pub mentions: u64,
 }
 

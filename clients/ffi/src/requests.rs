@@ -7,48 +7,53 @@ use crate::failure::Failure;
 use crate::log::Outgoing;
 use crate::types::{Ack, Page, Place, Unread, convert};
 
-/// A request to the cluster. [`Command`] supersedes it.
-#[expect(
-    missing_docs,
-    reason = "the fields are what their names say, and each request says what it does with them"
-)]
+// A request to the cluster. [`Command`] supersedes it.
 #[derive(Debug, Clone, uniffi::Enum)]
 pub enum Request {
-    /// Creates a group. Idempotent for the creator.
-    CreateGroup { group: String },
-    /// Creates a channel in a group.
-    CreateChannel { group: String, channel: String },
-    /// Joins a group.
-    Join { group: String },
-    /// Leaves a group.
-    Leave { group: String },
-    /// Sends a message. `id` is the idempotency key.
+    // Creates a group. Idempotent for the creator.
+    CreateGroup {
+        group: String,
+    },
+    // Creates a channel in a group.
+    CreateChannel {
+        group: String,
+        channel: String,
+    },
+    // Joins a group.
+    Join {
+        group: String,
+    },
+    // Leaves a group.
+    Leave {
+        group: String,
+    },
+    // Sends a message. `id` is the idempotency key.
     Send {
         group: String,
         channel: String,
         body: Vec<u8>,
         id: Option<u64>,
     },
-    /// Edits a message's body.
+    // Edits a message's body.
     Modify {
         group: String,
         channel: String,
         target: Place,
         body: Vec<u8>,
     },
-    /// Recalls a message.
+    // Recalls a message.
     Recall {
         group: String,
         channel: String,
         target: Place,
     },
-    /// Deletes another member's message for everyone.
+    // Deletes another member's message for everyone.
     Delete {
         group: String,
         channel: String,
         target: Place,
     },
-    /// Sets and removes key-value extensions of a message.
+    // Sets and removes key-value extensions of a message.
     Expand {
         group: String,
         channel: String,
@@ -56,7 +61,7 @@ pub enum Request {
         set: HashMap<String, String>,
         remove: Vec<String>,
     },
-    /// Reads a page before or after `anchor` (exclusive). Before 0 returns the newest entries.
+    // Reads a page before or after `anchor` (exclusive). Before 0 returns the newest entries.
     History {
         group: String,
         channel: String,
@@ -64,29 +69,43 @@ pub enum Request {
         after: bool,
         limit: u32,
     },
-    /// Lists the user's groups, starting after the given name.
-    Groups { after: Option<String> },
-    /// Lists the channels of a group that the user can access, starting after the given name.
-    Channels { group: String, after: Option<String> },
-    /// Reads a group's unread counts by channel, starting after the given name.
-    Unread { group: String, after: Option<String> },
-    /// Pins a channel to the top of the list, or unpins it.
+    // Lists the user's groups, starting after the given name.
+    Groups {
+        after: Option<String>,
+    },
+    // Lists the channels of a group that the user can access, starting after the given name.
+    Channels {
+        group: String,
+        after: Option<String>,
+    },
+    // Reads a group's unread counts by channel, starting after the given name.
+    Unread {
+        group: String,
+        after: Option<String>,
+    },
+    // Pins a channel to the top of the list, or unpins it.
     Pin {
         group: String,
         channel: String,
         pinned: bool,
     },
-    /// Saves a draft for all devices; an empty body deletes it.
+    // Saves a draft for all devices; an empty body deletes it.
     KeepDraft {
         group: String,
         channel: String,
         body: Vec<u8>,
     },
-    /// Reads the saved draft.
-    ReadDraft { group: String, channel: String },
-    /// Removes a user from a group.
-    Kick { group: String, user: String },
-    /// Mutes a user for a number of seconds; 0 unmutes.
+    // Reads the saved draft.
+    ReadDraft {
+        group: String,
+        channel: String,
+    },
+    // Removes a user from a group.
+    Kick {
+        group: String,
+        user: String,
+    },
+    // Mutes a user for a number of seconds; 0 unmutes.
     Mute {
         group: String,
         user: String,
@@ -94,21 +113,20 @@ pub enum Request {
     },
 }
 
-/// The response to a request.
-#[expect(missing_docs, reason = "each answer says what is in it")]
+// The response to a request.
 #[derive(Debug, Clone, uniffi::Enum)]
 pub enum Answer {
-    /// Success, without a result.
+    // Success, without a result.
     Done,
-    /// The ack of a message or a change.
+    // The ack of a message or a change.
     Stored { ack: Ack },
-    /// A page of history.
+    // A page of history.
     Read { page: Page },
-    /// The saved draft; empty if there is none.
+    // The saved draft; empty if there is none.
     Draft { body: Vec<u8> },
-    /// A page of names in ascending order, and whether another page follows.
+    // A page of names in ascending order, and whether another page follows.
     Names { names: Vec<String>, more: bool },
-    /// A page of unread counts by channel, and whether another page follows.
+    // A page of unread counts by channel, and whether another page follows.
     Counts { channels: Vec<Unread>, more: bool },
 }
 

@@ -6,10 +6,9 @@ use crate::execute::Outcome;
 use crate::log::LogEntry;
 use crate::types::{parse, parse_name};
 
-/// The words and filters of a search.
+// The words and filters of a search.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are those of the Rust SDK's type")]
 pub struct SearchQuery {
     pub text: String,
     pub channels: Vec<String>,
@@ -21,13 +20,13 @@ pub struct SearchQuery {
     pub limit: u32,
 }
 
-/// A message that a search has found.
+// A message that a search has found.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct SearchHit {
-    /// The message's channel.
+    // The message's channel.
     pub channel: String,
-    /// The message in its current state.
+    // The message in its current state.
     pub message: LogEntry,
 }
 

@@ -16,29 +16,29 @@ use crate::fork::Process;
 use crate::runtime::runtime;
 use crate::uploads::{self, Uploads};
 
-/// The application's source of access tokens.
+// The application's source of access tokens.
 #[uniffi::export(with_foreign)]
 pub trait Tokens: Send + Sync {
-    /// Returns a fresh token for the user. Called for each connection, on a thread that may block.
+    // Returns a fresh token for the user. Called for each connection, on a thread that may block.
     fn token(&self) -> Result<String, NoToken>;
 }
 
-/// The configuration of a client.
+// The configuration of a client.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Config {
-    /// The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
+    // The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
     pub edges: Vec<String>,
-    /// The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
+    // The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
     pub ca: String,
-    /// The name in the edges' certificates, if it differs from the hosts in `edges`.
+    // The name in the edges' certificates, if it differs from the hosts in `edges`.
     pub server_name: Option<String>,
-    /// Identifies this installation.
+    // Identifies this installation.
     pub device: String,
-    /// The path of the local store, a SQLite file. Without it, nothing is persisted.
+    // The path of the local store, a SQLite file. Without it, nothing is persisted.
     pub store: Option<String>,
-    /// The user that the tokens authenticate; required with `store`.
+    // The user that the tokens authenticate; required with `store`.
     pub user: Option<String>,
-    /// How many seconds a stored message is retried, including time offline; two minutes by default.
+    // How many seconds a stored message is retried, including time offline; two minutes by default.
     pub sends_wait_s: Option<u64>,
 }
 
@@ -49,26 +49,26 @@ const REQUESTS_MAX: usize = 10_000;
 /// A year: the clock of a process is not reckoned further.
 const SENDS_WAIT_S_MAX: u64 = 365 * 24 * 3_600;
 
-/// The options of a client that [`Config`] lacks.
+// The options of a client that [`Config`] lacks.
 #[derive(Clone, Default, uniffi::Record)]
 #[non_exhaustive]
 pub struct StartOptions {
-    /// Starts suspended, as after `Command::Background`.
+    // Starts suspended, as after `Command::Background`.
     #[uniffi(default)]
     pub in_background: bool,
-    /// The CA certificates in PEM, or one in DER, in place of the file in the configuration.
+    // The CA certificates in PEM, or one in DER, in place of the file in the configuration.
     #[uniffi(default)]
     pub ca: Option<Vec<u8>>,
-    /// The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
+    // The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
     #[uniffi(default)]
     pub system_roots: Option<Vec<Vec<u8>>>,
-    /// An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
+    // An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
     #[uniffi(default)]
     pub proxy: Option<String>,
-    /// Only reads the store, which must exist, and does not send its outbox.
+    // Only reads the store, which must exist, and does not send its outbox.
     #[uniffi(default)]
     pub read_only: bool,
-    /// The token source always returns the same token, so its expiry closes the client.
+    // The token source always returns the same token, so its expiry closes the client.
     #[uniffi(default)]
     pub has_fixed_token: bool,
 }
@@ -80,7 +80,7 @@ impl fmt::Debug for StartOptions {
     }
 }
 
-/// Erases a store that no client has open, with its side files. It blocks, and succeeds if there is none.
+// Erases a store that no client has open, with its side files. It blocks, and succeeds if there is none.
 #[uniffi::export]
 #[expect(clippy::needless_pass_by_value, reason = "UniFFI passes owned values")]
 pub fn delete_store(path: String) -> Result<(), Failure> {
@@ -126,6 +126,7 @@ pub(crate) fn session(
     let client = throng_client::Client::start_with(settings, start)?;
     Ok(Session {
         newest_list: Arc::new(Mutex::new(client.channel_list()?)),
+        newest_threads: Arc::new(Mutex::new((client.thread_list(), 0))),
         uploads: Arc::new(Uploads::new(queued, &client)),
         client,
         store,

@@ -3,32 +3,32 @@
 use throng_client::{CloseReason, State};
 use tokio::sync::watch;
 
-/// The connection state of a client.
+// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum SessionState {
-    /// Requests are queued: there is no session, or the cluster is unreachable. The client keeps retrying.
+    // Requests are queued: there is no session, or the cluster is unreachable. The client keeps retrying.
     Waiting {
-        /// The last error, human-readable; absent until an attempt has failed.
+        // The last error, human-readable; absent until an attempt has failed.
         why: Option<String>,
     },
-    /// The session is open and healthy.
+    // The session is open and healthy.
     Open,
-    /// The client is closed permanently.
+    // The client is closed permanently.
     Closed {
-        /// The name of the error code; absent if the application has closed the client.
+        // The name of the error code; absent if the application has closed the client.
         code: Option<String>,
-        /// A human-readable description.
+        // A human-readable description.
         why: String,
     },
 }
 
-/// The protocol of a connection to an edge.
+// The protocol of a connection to an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum Transport {
-    /// QUIC, over UDP.
+    // QUIC, over UDP.
     Quic,
-    /// WebSocket, over TCP: the fallback for networks that block UDP.
+    // WebSocket, over TCP: the fallback for networks that block UDP.
     WebSocket,
 }
 

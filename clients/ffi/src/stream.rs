@@ -8,57 +8,62 @@ use throng_client::{AnnotatedEntry, Event, InboxEvent, Position, Update, UserId}
 use crate::log::LogEntry;
 use crate::types::Place;
 
-/// An event and its ordinal in the stream.
+// An event and its ordinal in the stream.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Received {
-    /// The ordinal, starting at 1.
+    // The ordinal, starting at 1.
     pub number: u64,
-    /// The event.
+    // The event.
     pub event: StreamEvent,
 }
 
-/// An event of [`Entries`](crate::Entries) or [`Notices`](crate::Notices).
+// An event of [`Entries`](crate::Entries) or [`Notices`](crate::Notices).
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 pub enum StreamEvent {
-    /// A subscription's next entry.
-    Delivered { entry: LogEntry },
-    /// A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
-    /// `skip` is set if the edge has skipped them.
+    // A subscription's next entry.
+    Delivered {
+        entry: LogEntry,
+    },
+    // A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
+    // `skip` is set if the edge has skipped them.
     Skipped {
         after: Place,
         up_to: Place,
         for_good: bool,
         skip: Option<Skip>,
     },
-    /// A received signal.
-    Signalled { signal: Signal },
-    /// The profiles of these users and groups, or `all` profiles, may have changed.
+    // A received signal.
+    Signalled {
+        signal: Signal,
+    },
+    // The profiles of these users and groups, or `all` profiles, may have changed.
     ProfilesChanged {
         users: Vec<String>,
         groups: Vec<String>,
         all: bool,
     },
-    /// The first event of an inbox: the cluster has accepted its start.
+    // The first event of an inbox: the cluster has accepted its start.
     InboxOpened,
-    /// The next entry of a channel in an inbox.
+    // The next entry of a channel in an inbox.
     InboxEntry {
         group: String,
         channel: String,
         entry: LogEntry,
     },
-    /// A checkpoint that covers exactly an inbox's events so far.
-    InboxCursor { cursor: String },
-    /// A channel delivers nothing after `place` to the inbox: its group is `uncapped`, or the user has lost access.
+    // A checkpoint that covers exactly an inbox's events so far.
+    InboxCursor {
+        cursor: String,
+    },
+    // A channel delivers nothing after `place` to the inbox: its group is `uncapped`, or the user has lost access.
     InboxEnded {
         group: String,
         channel: String,
         uncapped: bool,
         place: Place,
     },
-    /// A range of a channel in an inbox can no longer be read.
+    // A range of a channel in an inbox can no longer be read.
     InboxGone {
         group: String,
         channel: String,
@@ -134,31 +139,31 @@ impl StreamEvent {
     }
 }
 
-/// Describes entries that an edge has skipped.
+// Describes entries that an edge has skipped.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Skip {
-    /// The reason.
+    // The reason.
     pub reason: SkipReason,
-    /// The number of messages among them; an upper bound with `revalidate`.
+    // The number of messages among them; an upper bound with `revalidate`.
     pub messages: u32,
-    /// The earlier messages that they have changed.
+    // The earlier messages that they have changed.
     pub changed: Vec<u64>,
-    /// Whether any earlier message may have changed.
+    // Whether any earlier message may have changed.
     pub revalidate: bool,
 }
 
-/// The reason why an edge has skipped entries.
+// The reason why an edge has skipped entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 pub enum SkipReason {
-    /// The channel is over its allowed rate.
+    // The channel is over its allowed rate.
     Busy,
-    /// This client has fallen too far behind.
+    // This client has fallen too far behind.
     Slow,
-    /// The edge is overloaded.
+    // The edge is overloaded.
     Overload,
-    /// A reason that this build does not know.
+    // A reason that this build does not know.
     Other,
 }
 
@@ -178,23 +183,23 @@ impl From<throng_client::Skip> for Skip {
     }
 }
 
-/// An ephemeral event from another member.
+// An ephemeral event from another member.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 #[non_exhaustive]
 pub struct Signal {
-    /// The group that it was sent to.
+    // The group that it was sent to.
     pub group: String,
-    /// The channel; absent for the whole group.
+    // The channel; absent for the whole group.
     pub channel: Option<String>,
-    /// The sender's name.
+    // The sender's name.
     pub sender: String,
-    /// When the cluster accepted it, in Unix milliseconds.
+    // When the cluster accepted it, in Unix milliseconds.
     pub sent_ms: u64,
-    /// The application-defined content type.
+    // The application-defined content type.
     pub content_type: String,
-    /// The body, opaque.
+    // The body, opaque.
     pub body: Vec<u8>,
-    /// Whether it is a typing indicator.
+    // Whether it is a typing indicator.
     pub is_typing: bool,
 }
 

@@ -12,7 +12,7 @@ use crate::client::{Client, Start};
 use crate::entries::Entries;
 use crate::failure::Failure;
 
-/// Opens one subscription. Releasing the object ends a subscription that was not taken.
+// Opens one subscription. Releasing the object ends a subscription that was not taken.
 #[derive(Debug, uniffi::Object)]
 pub struct Subscriber {
     client: Arc<Client>,
@@ -22,7 +22,7 @@ pub struct Subscriber {
 
 #[uniffi::export]
 impl Subscriber {
-    /// Creates a subscriber without a subscription. With `allow_skip`, the edge may skip entries of a hot channel.
+    // Creates a subscriber without a subscription. With `allow_skip`, the edge may skip entries of a hot channel.
     #[uniffi::constructor]
     pub fn new(client: Arc<Client>, allow_skip: bool) -> Self {
         Self {
@@ -32,18 +32,18 @@ impl Subscriber {
         }
     }
 
-    /// Like [`Client::subscribe`].
+    // Like [`Client::subscribe`].
     pub async fn open(&self, group: String, channel: String, start: Start) -> Result<(), Failure> {
         self.open_from(&group, &channel, start.native()).await
     }
 
-    /// Subscribes to the entries after a time in Unix milliseconds.
+    // Subscribes to the entries after a time in Unix milliseconds.
     pub async fn open_after_time(&self, group: String, channel: String, ts_ms: u64) -> Result<(), Failure> {
         self.open_from(&group, &channel, From::Ts(Ts::end_of_millis(ts_ms)))
             .await
     }
 
-    /// Hands over the subscription, if it has opened.
+    // Hands over the subscription, if it has opened.
     pub fn take(&self) -> Option<Arc<Entries>> {
         self.opened.lock().take()
     }

@@ -7,12 +7,12 @@ use throng_client::{Epoch, NameError, Position, ReadUpTo, Seq};
 use crate::failure::Failure;
 use crate::log::LogEntry;
 
-/// The position of an entry in a channel's log.
+// The position of an entry in a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 pub struct Place {
-    /// The log's epoch, which grows when the log is rebuilt.
+    // The log's epoch, which grows when the log is rebuilt.
     pub epoch: u32,
-    /// The sequence number.
+    // The sequence number.
     pub seq: u64,
 }
 
@@ -34,14 +34,14 @@ impl From<Place> for Position {
     }
 }
 
-/// The acknowledgement of a stored message or change.
+// The acknowledgement of a stored message or change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 pub struct Ack {
-    /// Its position.
+    // Its position.
     pub place: Place,
-    /// The server timestamp, in Unix milliseconds.
+    // The server timestamp, in Unix milliseconds.
     pub ts_ms: u64,
-    /// Whether an earlier attempt had already stored it.
+    // Whether an earlier attempt had already stored it.
     pub repeat: bool,
 }
 
@@ -58,26 +58,26 @@ impl From<throng_client::Ack> for Ack {
     }
 }
 
-/// A log entry: a message, or a change to one.
+// A log entry: a message, or a change to one.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Entry {
-    /// The entry's position.
+    // The entry's position.
     pub place: Place,
-    /// The server timestamp, in Unix milliseconds.
+    // The server timestamp, in Unix milliseconds.
     pub ts_ms: u64,
-    /// 1 is a message, 2 to 5 are changes to one.
+    // 1 is a message, 2 to 5 are changes to one.
     pub kind: u8,
-    /// The sender's idempotency key.
+    // The sender's idempotency key.
     pub id: u64,
-    /// The sender's name.
+    // The sender's name.
     pub sender: String,
-    /// The body. For a change, the current body of the target message.
+    // The body. For a change, the current body of the target message.
     pub body: Vec<u8>,
-    /// For a change, the sequence number of the target message; otherwise 0.
+    // For a change, the sequence number of the target message; otherwise 0.
     pub target: u64,
-    /// Whether the content is missing: recalled, deleted, or targeted at other users.
+    // Whether the content is missing: recalled, deleted, or targeted at other users.
     pub is_gone: bool,
-    /// The key-value extensions.
+    // The key-value extensions.
     pub expansion: HashMap<String, String>,
 }
 
@@ -97,41 +97,41 @@ impl From<LogEntry> for Entry {
     }
 }
 
-/// A page of history.
+// A page of history.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Page {
-    /// The entries, oldest first.
+    // The entries, oldest first.
     pub entries: Vec<Entry>,
-    /// The position of the channel's newest entry.
+    // The position of the channel's newest entry.
     pub head: Place,
-    /// The sequence number of the oldest retained entry.
+    // The sequence number of the oldest retained entry.
     pub oldest: u64,
 }
 
-/// The unread count of a channel.
+// The unread count of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Unread {
-    /// The channel's name.
+    // The channel's name.
     pub channel: String,
-    /// The number of unread messages.
+    // The number of unread messages.
     pub unread: u64,
 }
 
-/// An event of a subscription: an entry or a gap.
+// An event of a subscription: an entry or a gap.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum Event {
-    /// The next entry.
+    // The next entry.
     Delivery {
-        /// The entry.
+        // The entry.
         entry: Entry,
     },
-    /// The stream skips a range. History has its entries, unless retention has removed them.
+    // The stream skips a range. History has its entries, unless retention has removed them.
     Missing {
-        /// The last position before the gap.
+        // The last position before the gap.
         after: Place,
-        /// The last position of the gap.
+        // The last position of the gap.
         up_to: Place,
-        /// Whether retention has removed the entries permanently.
+        // Whether retention has removed the entries permanently.
         for_good: bool,
     },
 }

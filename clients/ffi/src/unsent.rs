@@ -9,7 +9,7 @@ use crate::types::{Ack, Place, convert};
 
 type AckFuture = Shared<BoxFuture<'static, Result<throng_client::Ack, SendError>>>;
 
-/// An unacknowledged message of an earlier run. The client retries it automatically.
+// An unacknowledged message of an earlier run. The client retries it automatically.
 #[derive(Debug, uniffi::Object)]
 pub struct Unsent {
     group: String,
@@ -35,32 +35,32 @@ impl From<PendingSend> for Unsent {
 
 #[uniffi::export]
 impl Unsent {
-    /// The destination group.
+    // The destination group.
     pub fn group(&self) -> String {
         self.group.clone()
     }
 
-    /// The destination channel.
+    // The destination channel.
     pub fn channel(&self) -> String {
         self.channel.clone()
     }
 
-    /// The message body.
+    // The message body.
     pub fn body(&self) -> Vec<u8> {
         self.body.clone()
     }
 
-    /// For a reply in a thread: its root.
+    // For a reply in a thread: its root.
     pub fn thread_root(&self) -> Option<Place> {
         self.thread_root
     }
 
-    /// The message's files.
+    // The message's files.
     pub fn attachments(&self) -> Vec<Attachment> {
         self.attachments.clone()
     }
 
-    /// Waits for the ack.
+    // Waits for the ack.
     pub async fn stored(&self) -> Result<Ack, Failure> {
         Ok(self.answer.clone().await?.into())
     }

@@ -15,7 +15,7 @@ use crate::state::await_closed;
 /// The uploads that the language has not taken yet. Further ones wait for room.
 const QUEUED_MAX: usize = 16;
 
-/// The uploads of one client. It does not keep that client open.
+// The uploads of one client. It does not keep that client open.
 #[derive(Debug, uniffi::Object)]
 pub struct Uploads {
     queued: Mutex<mpsc::Receiver<Arc<Upload>>>,
@@ -33,7 +33,7 @@ impl Uploads {
 
 #[uniffi::export]
 impl Uploads {
-    /// Returns the next upload to start, or nothing once the client is closed.
+    // Returns the next upload to start, or nothing once the client is closed.
     pub async fn next(&self) -> Option<Arc<Upload>> {
         let mut queued = self.queued.lock().await;
         loop {
@@ -49,24 +49,24 @@ impl Uploads {
     }
 }
 
-/// One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
+// One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
 #[derive(uniffi::Object)]
 pub struct Upload {
     request: throng_client::Upload,
     outcome: mpsc::Sender<Option<String>>,
 }
 
-/// The request of an [`Upload`].
+// The request of an [`Upload`].
 #[derive(Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct UploadRequest {
-    /// A presigned URL.
+    // A presigned URL.
     pub url: String,
-    /// The headers to send, besides `size` as `Content-Length`.
+    // The headers to send, besides `size` as `Content-Length`.
     pub headers: HashMap<String, String>,
-    /// The file to send.
+    // The file to send.
     pub path: String,
-    /// Its size in bytes.
+    // Its size in bytes.
     pub size: u64,
 }
 
@@ -85,7 +85,7 @@ impl fmt::Debug for Upload {
 
 #[uniffi::export]
 impl Upload {
-    /// Returns the request to send.
+    // Returns the request to send.
     pub fn request(&self) -> UploadRequest {
         UploadRequest {
             url: self.request.url.clone(),
@@ -95,18 +95,18 @@ impl Upload {
         }
     }
 
-    /// Reports the number of bytes sent so far.
+    // Reports the number of bytes sent so far.
     pub fn progress(&self, sent: u64) {
         self.request.progress.report(sent);
     }
 
-    /// Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
+    // Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
     pub fn finish(&self, error: Option<String>) {
         // It fails if the upload has ended already.
         let _ = self.outcome.try_send(error);
     }
 
-    /// Waits until the upload is finished, or the outbox has cancelled it.
+    // Waits until the upload is finished, or the outbox has cancelled it.
     pub async fn ended(&self) {
         self.outcome.closed().await;
     }

@@ -51,7 +51,7 @@ ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "target": ("target", place),
     "position": ("place", place),
     "root": ("root", place),
-    "up_to": ("up_to", place),
+    "up_to": ("up_to", lambda value: value if isinstance(value, int) else place(value)),
     "after": ("after", lambda value: value if isinstance(value, int) else place(value)),
     "after_ms": ("after", time),
     "before_ms": ("before", time),
@@ -185,6 +185,9 @@ def encode_setting(value: Any) -> Any:
         case throng.QuietHours():
             start, end = (at.hour * 60 + at.minute for at in (value.start, value.end))
             return {"days": sorted(value.days), "start": start, "end": end, "zone": value.zone, "level": value.level}
+        case throng.UserThread():
+            renamed = {"following": value.is_following, "last_reply_ms": millis(value.last_reply_at)}
+            return vars(value) | {"last_reply_at": None} | renamed
         case throng.ListedDevice():
             return asdict(value) | {"seen_at": None}
     assert is_dataclass(value) and not isinstance(value, type), value
@@ -390,6 +393,16 @@ class Driver:
 
     async def channel_list(self) -> None:
         self.follow(self.client.channel_list(), lambda rows: emit(event="list", rows=rows))
+
+    async def thread_list(self) -> None:
+        async def report() -> None:
+            try:
+                async for now in self.client.thread_list():
+                    emit(event="thread_list", **vars(now))
+            except Error as error:
+                emit(event="thread_list", error=error.code)
+
+        self.tasks.create_task(report())
 
 
 def emit_error(error: Error) -> None:

@@ -58,7 +58,7 @@ from ._reactions import ReactionMethods
 from ._search import SearchHit, SearchMethods, SearchPage
 from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
-from ._threads import ThreadMethods
+from ._threads import ThreadList, ThreadMethods, UserThread
 from ._unread import ChannelUnread, GroupUnread, LastMessage, ListedChannel, Mention, MentionPage
 
 __all__ = [
@@ -143,11 +143,13 @@ __all__ = [
     "State",
     "Status",
     "Stream",
+    "ThreadList",
     "ThreadMethods",
     "ThreadSummary",
     "Token",
     "Transport",
     "Unsent",
     "UploadUrl",
+    "UserThread",
     "enable_logging",
 ]

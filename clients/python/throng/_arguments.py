@@ -228,7 +228,7 @@ def native_local_file(name: str, value: LocalFile) -> _native.LocalFile:
 
 
 def native_registration(
-    provider: str, token: str, p256dh: bytes, auth: bytes, language: str, hide_previews: bool
+    provider: str, token: str, p256dh: bytes, auth: bytes, language: str, hide_previews: bool, thread_badge: bool
 ) -> _native.Registration:
     return _native.Registration(
         provider=native_text("provider", provider),
@@ -237,6 +237,7 @@ def native_registration(
         auth=native_bytes("auth", auth),
         language=native_text("language", language),
         hide_previews=native_flag("hide_previews", hide_previews),
+        thread_badge=native_flag("thread_badge", thread_badge),
     )
 
 

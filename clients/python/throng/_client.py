@@ -691,6 +691,7 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
         auth: bytes = b"",
         language: str = "",
         hide_previews: bool = False,
+        thread_badge: bool = False,
     ) -> None:
         """Registers this installation under its `device` name, which must not be the default. Call it on every start.
 
@@ -698,8 +699,9 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
         - `p256dh`, `auth`: the keys that encrypt pushes (RFC 8291); required for the provider `webpush`.
         - `language`: a BCP 47 tag.
         - `hide_previews`: whether notifications omit the message text.
+        - `thread_badge`: whether the badge in pushes counts a thread's replies until the thread is read.
         """
-        registration = native_registration(provider, token, p256dh, auth, language, hide_previews)
+        registration = native_registration(provider, token, p256dh, auth, language, hide_previews, thread_badge)
         await self._request(ffi.Command.REGISTER_DEVICE(registration))
 
     async def review_notifications(self, shown: Iterable[PushedMessage]) -> NotificationReview:

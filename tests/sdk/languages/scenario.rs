@@ -176,11 +176,24 @@ fn all_sdks_use_every_feature_and_see_each_other() {
     play(Network::Open, env::var_os("THRONG_RELEASED"));
 }
 
-pub fn play(network: Network, released: Option<OsString>) {
-    let lacks_features = released.as_ref().is_some_and(|binary| {
+fn is_release(binary: Option<&OsString>, prefix: &str) -> bool {
+    binary.is_some_and(|binary| {
         let version = Command::new(binary).arg("--version").output().expect("it runs");
-        version.stdout.starts_with(b"throng 0.1.")
-    });
+        version.stdout.starts_with(format!("throng {prefix}").as_bytes())
+    })
+}
+
+fn assert_all_methods_used(cast: &Cast, except: &[&str]) {
+    for peer in &cast.peers {
+        let mut unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
+        unused.retain(|method| !except.contains(&method.as_str()));
+        assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);
+    }
+}
+
+pub fn play(network: Network, released: Option<OsString>) {
+    let lacks_features = is_release(released.as_ref(), "0.1.");
+    let lacks_following = is_release(released.as_ref(), "0.2.");
     let drivers = drivers(network);
     let stage = match network {
         Network::Open => released.as_ref().map_or_else(Stage::set, Stage::of_release),
@@ -230,6 +243,11 @@ pub fn play(network: Network, released: Option<OsString>) {
         direct::uncap(&cast);
         reactions::react_and_edit(&cast);
         threads::reply_pin_and_read(&cast);
+        if lacks_following {
+            threads::cannot_be_followed(&cast);
+        } else {
+            threads::follow(&cast);
+        }
         files::exchange(&cast);
         outbox::retry_and_cancel(&cast);
         search::find(&cast);
@@ -239,10 +257,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         devices::are_signed_out(&cast);
         rate_limits::wait(&cast);
         devices::sign_out(&cast);
-        for peer in &cast.peers {
-            let unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
-            assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);
-        }
+        assert_all_methods_used(&cast, if lacks_following { &threads::FOLLOWING } else { &[] });
     }
     cast.peers.into_iter().for_each(Peer::finish);
 }

@@ -1,17 +1,21 @@
-//! The FFI's diffs of a long chat: their size, and the window over a real store.
+//! The FFI's diffs of a long chat: their size, and the window over a real store. Also the bytes that a view downloads.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
+use serde_json::json;
 use throng_client::{ChannelId, ClientConfig, DeviceId, GroupId, Position, Seq, StaticToken, Trust};
 use throng_ffi::{
     ChannelCommand, Chat, Client, Command, Config, Failure, KeyedRow, LogEntry, NoToken, Outgoing, Request,
     RowContent, RowDiff, RowReader, StartOptions, Tokens, UniFfiTag, ViewKind,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use uniffi::Lower;
 
 use crate::stage::Stage;
@@ -110,17 +114,19 @@ fn names() -> (GroupId, ChannelId) {
     )
 }
 
+/// A client of Ann's, who has this token.
+fn writer(stage: &Stage, token: &str, number: usize) -> throng_client::Client {
+    let trust = Trust::ca_file(Path::new(&stage.ca)).expect("the CA");
+    let device = DeviceId::new(&format!("d{number}")).expect("a name");
+    let token = Arc::new(StaticToken(token.to_owned()));
+    let config = ClientConfig::new(vec![stage.edge.clone()], trust, token, device);
+    throng_client::Client::start(config).expect("a client")
+}
+
 /// Fills the channel, and returns one of its writers.
 async fn fill(stage: &Stage) -> throng_client::Client {
     let ((group, channel), token) = (&names(), stage.token("ann"));
-    let trust = Trust::ca_file(Path::new(&stage.ca)).expect("the CA");
-    let start = |number| {
-        let device = DeviceId::new(&format!("d{number}")).expect("a name");
-        let token = Arc::new(StaticToken(token.clone()));
-        let config = ClientConfig::new(vec![stage.edge.clone()], trust.clone(), token, device);
-        throng_client::Client::start(config).expect("a client")
-    };
-    let mut senders: Vec<_> = (0..SENDERS).map(start).collect();
+    let mut senders: Vec<_> = (0..SENDERS).map(|number| writer(stage, &token, number)).collect();
     senders[0].create_group(group).await.expect("a group");
     senders[0]
         .create_channel(group, channel)
@@ -255,4 +261,97 @@ async fn a_stored_message_is_not_pending_before_the_first_session(
         matches!(last, [RowContent::Message { entry }, RowContent::Pending { message }] if (entry.id, message.id) == (7, 8)),
         "{last:?}"
     );
+}
+
+/// Forwards connections to the edge's WebSocket. Returns its own URL, and the number of bytes that it has passed to clients.
+async fn meter(stage: &Stage) -> (String, Arc<AtomicUsize>) {
+    let addresses = stage.addresses();
+    let (_, edge) = addresses.split_once("ws://").expect("a URL");
+    let edge = edge.trim_end_matches('/').to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("ws://{}/", listener.local_addr().expect("bound"));
+    let bytes = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&bytes);
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut from_client, mut to_client) = client.into_split();
+            let (mut from_edge, mut to_edge) =
+                TcpStream::connect(&edge).await.expect("the edge").into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_edge).await });
+            let counter = Arc::clone(&counter);
+            tokio::spawn(async move {
+                let mut buffer = vec![0; 4_096];
+                while let Ok(length @ 1..) = from_edge.read(&mut buffer).await {
+                    counter.fetch_add(length, Ordering::SeqCst);
+                    let _ = to_client.write_all(&buffer[..length]).await;
+                }
+            });
+        }
+    });
+    (url, bytes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_downloads_a_streamed_answer_once_with_an_empty_or_an_outdated_store() {
+    const EDITS: usize = 150;
+    let (stage, (group, channel)) = (Stage::set(), &names());
+    stage.call("PUT", "groups/town", &json!({"creator": "bob"}));
+    stage.call("PUT", "groups/town/channels/hall", &json!({}));
+    stage.call("POST", "groups/town/members", &json!({"users": ["ann"]}));
+    let (url, bytes) = meter(&stage).await;
+    let token = Arc::new(Token(stage.token("bob")));
+    // Opens the chat and scrolls until it has this many messages, and returns the body of the second and the bytes that it took.
+    let open = async |store: &str, in_background, messages| {
+        let config = Config {
+            edges: vec![url.clone()],
+            ca: stage.ca.clone(),
+            server_name: None,
+            device: "phone".to_owned(),
+            store: Some(stage.dir().join(store).display().to_string()),
+            user: Some("bob".to_owned()),
+            sends_wait_s: None,
+        };
+        let mut options = StartOptions::default();
+        options.in_background = in_background;
+        bytes.store(0, Ordering::SeqCst);
+        let phone = Client::open(config, options, token.clone()).expect("a client");
+        let mut screen = Screen::open(&phone, 1_000).await;
+        while screen.messages().count() < messages {
+            if !screen.scroll(false).await {
+                screen.next().await;
+            }
+        }
+        // Scrolling skips runs of changes, and the store does not remember those.
+        let may_have_gap = in_background && store == "empty.db";
+        assert!(screen.rows.len() == messages || may_have_gap, "{store} has a gap");
+        phone.disconnect().await;
+        let body = screen.messages().nth(1).expect("the answer").body.clone();
+        (body, bytes.load(Ordering::SeqCst))
+    };
+    let checks = async {
+        let bot = writer(&stage, &stage.token("ann"), 0);
+        bot.send(group, channel, "the question").await.expect("sent");
+        let ack = bot.send(group, channel, "…").await.expect("sent");
+        open("outdated.db", false, 2).await;
+        let (answer, epoch, seq) = ("word ".repeat(1_200), ack.epoch, ack.seq);
+        for edit in 1..=EDITS {
+            let text = answer[..edit * answer.len() / EDITS].to_owned();
+            bot.modify(group, channel, Position { epoch, seq }, text)
+                .await
+                .expect("edited");
+            if edit % 15 == 0 {
+                bot.send(group, channel, "meanwhile").await.expect("sent");
+            }
+        }
+        for store in ["empty.db", "outdated.db"] {
+            let (body, bytes) = open(store, false, 12).await;
+            println!("{store}: {bytes} bytes");
+            assert!(
+                body == answer.as_bytes() && bytes <= 30 * 1_024,
+                "{store}: {bytes} bytes"
+            );
+            assert_eq!(open(store, true, 12).await, (body, 0), "{store}, offline");
+        }
+    };
+    tokio::time::timeout(TIMEOUT, checks).await.expect("in time");
 }

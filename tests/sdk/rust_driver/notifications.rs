@@ -118,6 +118,7 @@ fn device(given: Arguments<'_>) -> Result<Device> {
     }
     given.text("language").clone_into(&mut device.language);
     device.hide_previews = given.flag("hide_previews");
+    device.thread_badge = given.flag("thread_badge");
     Ok(device)
 }
 

@@ -2,13 +2,19 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use throng_client::{Client, Direction, IndexedPage, Position, ReceiptSharing, Receipts, Seq};
+use throng_client::{
+    Client, Direction, IndexedPage, Position, ReceiptSharing, Receipts, Seq, ThreadList, UserThread,
+};
 
 use crate::json::{self, Arguments};
 use crate::streams::{follow_view, print_event};
 
 /// Returns `None` for any other request.
 pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Value>> {
+    if request.text("op") == "thread_list" {
+        tokio::spawn(follow_threads(client.thread_list()));
+        return Ok(Some(Value::Null));
+    }
     let Ok(key) = request.key() else {
         return Ok(None);
     };
@@ -27,6 +33,15 @@ pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Va
         }
         "threads" => page(&client.threads(group, channel, Seq(0), 0).await?),
         "thread_view" => follow_view("thread_view", key, client.thread_view(group, channel, root?)?),
+        "follow_thread" => client.follow_thread(group, channel, root?).await?.into(),
+        "unfollow_thread" => client.unfollow_thread(group, channel, root?).await?.into(),
+        "mark_thread_read" => {
+            let up_to = request.seq("up_to");
+            client
+                .mark_thread_read(group, channel, root?, up_to)
+                .await?
+                .into()
+        }
         "pin_message" => client.pin_message(group, channel, target?).await?.into(),
         "unpin_message" => client.unpin_message(group, channel, target?).await?.into(),
         "pins" => client
@@ -50,6 +65,34 @@ pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Va
         "receipt_sharing" => sharing(client.receipt_sharing().await?),
         _ => return Ok(None),
     }))
+}
+
+async fn follow_threads(mut list: ThreadList) {
+    let error = loop {
+        if let Err(error) = list.changed().await {
+            break error;
+        }
+        let threads: Value = list.threads().iter().map(user_thread).collect();
+        let (unread, mentions, badge) = (list.unread(), list.mentions(), list.badge());
+        let event = json!({"event": "thread_list", "threads": threads, "unread": unread, "mentions": mentions, "badge": badge});
+        println!("{event}");
+    };
+    println!("{}", json!({"event": "thread_list", "error": error.code_name()}));
+}
+
+fn user_thread(thread: &UserThread) -> Value {
+    json!({
+        "group": thread.group.as_str(),
+        "channel": thread.channel.as_str(),
+        "root": json::position(thread.root),
+        "following": thread.following,
+        "last_reply": thread.last_reply.0,
+        "last_reply_ms": thread.last_reply_ms,
+        "first_unread": thread.first_unread.map(|seq| seq.0),
+        "unread": thread.unread,
+        "mentions": thread.mentions,
+        "badge": thread.badge,
+    })
 }
 
 fn page(page: &IndexedPage) -> Value {

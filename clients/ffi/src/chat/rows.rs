@@ -12,7 +12,7 @@ use crate::log::LogEntry;
 use crate::runtime::on_runtime;
 use crate::types::convert;
 
-/// One reader of a chat's rows.
+// One reader of a chat's rows.
 #[derive(Debug, uniffi::Object)]
 pub struct RowReader {
     chat: Arc<Chat>,
@@ -27,59 +27,58 @@ struct State {
     number: u64,
 }
 
-/// The changes to a reader's rows.
+// The changes to a reader's rows.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct RowDiff {
-    /// The ordinal, starting at 1.
+    // The ordinal, starting at 1.
     pub number: u64,
-    /// Ascending. Apply all of them in this order before drawing.
+    // Ascending. Apply all of them in this order before drawing.
     pub splices: Vec<RowSplice>,
 }
 
-/// The replacement of a range of rows.
+// The replacement of a range of rows.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct RowSplice {
-    /// The start of the range, after the earlier splices of the diff.
+    // The start of the range, after the earlier splices of the diff.
     pub index: u32,
-    /// The length of the range.
+    // The length of the range.
     pub removed: u32,
-    /// The rows that take its place.
+    // The rows that take its place.
     pub inserted: Vec<KeyedRow>,
 }
 
-/// A row with its identity.
+// A row with its identity.
 #[derive(Debug, Clone, uniffi::Record)]
 #[non_exhaustive]
 pub struct KeyedRow {
-    /// Unique among the rows. A pending message passes it on to its stored message.
+    // Unique among the rows. A pending message passes it on to its stored message.
     pub key: String,
-    /// What to display.
+    // What to display.
     pub content: RowContent,
 }
 
-/// The content of a [`KeyedRow`].
+// The content of a [`KeyedRow`].
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
 #[expect(
     clippy::large_enum_variant,
     reason = "UniFFI has no boxes, and most rows are messages"
 )]
 pub enum RowContent {
-    /// A stored message in its current state.
+    // A stored message in its current state.
     Message { entry: LogEntry },
-    /// The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
-    /// The edge has `skipped` about this many of them.
+    // The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
+    // The edge has `skipped` about this many of them.
     Gap { after: u64, before: u64, skipped: u64 },
-    /// A message of the user that is on its way, or has failed.
+    // A message of the user that is on its way, or has failed.
     Pending { message: PendingMessage },
 }
 
 #[uniffi::export]
 impl Chat {
-    /// Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
+    // Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
     pub fn reader(self: Arc<Self>, pending: bool) -> RowReader {
         let mut state = State::default();
         if !pending {
@@ -94,8 +93,8 @@ impl Chat {
 
 #[uniffi::export]
 impl RowReader {
-    /// Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
-    /// An error is final. Cancel-safe.
+    // Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
+    // An error is final. Cancel-safe.
     pub async fn next(&self, applied: u64) -> Result<RowDiff, Failure> {
         let chat = self.chat.chat()?;
         let mut open = self.chat.chat.subscribe();

@@ -572,30 +572,15 @@ fileprivate struct FfiConverterData: FfiConverterRustBuffer {
 
 
 
-/**
- * A queued request.
- */
 public protocol CallProtocol: AnyObject, Sendable {
     
-    /**
-     * Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
-     */
     func abort() 
     
-    /**
-     * Like [`Self::reply`], for a [`Request`].
-     */
     func answer() async throws  -> Answer
     
-    /**
-     * Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
-     */
     func reply() async throws  -> Reply
     
 }
-/**
- * A queued request.
- */
 open class Call: CallProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -649,9 +634,6 @@ open class Call: CallProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Fails the wait for the reply, for a language that cannot cancel it. It ends a flush, but no queued request.
-     */
 open func abort()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_call_abort(
             self.uniffiCloneHandle(),$0
@@ -659,9 +641,6 @@ open func abort()  {try! rustCall() {
 }
 }
     
-    /**
-     * Like [`Self::reply`], for a [`Request`].
-     */
 open func answer()async throws  -> Answer  {
     return
         try  await uniffiRustCallAsync(
@@ -679,9 +658,6 @@ open func answer()async throws  -> Answer  {
         )
 }
     
-    /**
-     * Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
-     */
 open func reply()async throws  -> Reply  {
     return
         try  await uniffiRustCallAsync(
@@ -749,41 +725,19 @@ public func FfiConverterTypeCall_lower(_ value: Call) -> UInt64 {
 
 
 
-/**
- * A live view of the user's channel list, for one reader.
- */
 public protocol ChannelsProtocol: AnyObject, Sendable {
     
-    /**
-     * Waits until the list changes; the first call loads it. Fails once the client or the view is closed.
-     */
     func changed() async throws 
     
-    /**
-     * Closes the view, and fails any pending `next` or `changed`.
-     */
     func end() 
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`. The first wait loads the list. Fails once the
-     * client or the view is closed. Cancel-safe.
-     */
     func next(version: UInt64?) async throws  -> ListView
     
-    /**
-     * Syncs the list with the cluster now.
-     */
     func refresh() async throws 
     
-    /**
-     * Returns the visible channels in display order: pinned ones first, then by their last message, newest first.
-     */
     func rows()  -> [Listed]
     
 }
-/**
- * A live view of the user's channel list, for one reader.
- */
 open class Channels: ChannelsProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -837,9 +791,6 @@ open class Channels: ChannelsProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Waits until the list changes; the first call loads it. Fails once the client or the view is closed.
-     */
 open func changed()async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -857,9 +808,6 @@ open func changed()async throws   {
         )
 }
     
-    /**
-     * Closes the view, and fails any pending `next` or `changed`.
-     */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_channels_end(
             self.uniffiCloneHandle(),$0
@@ -867,10 +815,6 @@ open func end()  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`. The first wait loads the list. Fails once the
-     * client or the view is closed. Cancel-safe.
-     */
 open func next(version: UInt64?)async throws  -> ListView  {
     return
         try  await uniffiRustCallAsync(
@@ -888,9 +832,6 @@ open func next(version: UInt64?)async throws  -> ListView  {
         )
 }
     
-    /**
-     * Syncs the list with the cluster now.
-     */
 open func refresh()async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -908,9 +849,6 @@ open func refresh()async throws   {
         )
 }
     
-    /**
-     * Returns the visible channels in display order: pinned ones first, then by their last message, newest first.
-     */
 open func rows() -> [Listed]  {
     return try!  FfiConverterSequenceTypeListed.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_channels_rows(
@@ -969,65 +907,29 @@ public func FfiConverterTypeChannels_lower(_ value: Channels) -> UInt64 {
 
 
 
-/**
- * A live view of a channel.
- */
 public protocol ChatProtocol: AnyObject, Sendable {
     
-    /**
-     * Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
-     */
     func audience(last: Audience?) async throws  -> Audience
     
-    /**
-     * Waits until the view differs from the snapshot `version`. An error is final.
-     */
     func changed(version: UInt64) async throws 
     
-    /**
-     * Closes the view, and fails any pending `next`, `changed` or `audience`.
-     */
     func end() 
     
-    /**
-     * Hides a message from this user on all devices. This cannot be undone.
-     */
     func hide(target: Place) async throws 
     
-    /**
-     * Whether the view is closed.
-     */
     func isClosed()  -> Bool
     
-    /**
-     * Loads a page before or after `anchor`.
-     */
     func load(anchor: UInt64, after: Bool) async throws 
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
-     */
     func next(version: UInt64?) async throws  -> ChatView
     
-    /**
-     * Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
-     */
     func setPosition(seq: UInt64?) 
     
-    /**
-     * Returns the current snapshot. Fails once the view is closed.
-     */
     func shown() throws  -> Shown
     
-    /**
-     * Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
-     */
     func reader(pending: Bool)  -> RowReader
     
 }
-/**
- * A live view of a channel.
- */
 open class Chat: ChatProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -1081,9 +983,6 @@ open class Chat: ChatProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
-     */
 open func audience(last: Audience?)async throws  -> Audience  {
     return
         try  await uniffiRustCallAsync(
@@ -1101,9 +1000,6 @@ open func audience(last: Audience?)async throws  -> Audience  {
         )
 }
     
-    /**
-     * Waits until the view differs from the snapshot `version`. An error is final.
-     */
 open func changed(version: UInt64)async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1121,9 +1017,6 @@ open func changed(version: UInt64)async throws   {
         )
 }
     
-    /**
-     * Closes the view, and fails any pending `next`, `changed` or `audience`.
-     */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_chat_end(
             self.uniffiCloneHandle(),$0
@@ -1131,9 +1024,6 @@ open func end()  {try! rustCall() {
 }
 }
     
-    /**
-     * Hides a message from this user on all devices. This cannot be undone.
-     */
 open func hide(target: Place)async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1151,9 +1041,6 @@ open func hide(target: Place)async throws   {
         )
 }
     
-    /**
-     * Whether the view is closed.
-     */
 open func isClosed() -> Bool  {
     return try!  FfiConverterBool.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_chat_is_closed(
@@ -1162,9 +1049,6 @@ open func isClosed() -> Bool  {
 })
 }
     
-    /**
-     * Loads a page before or after `anchor`.
-     */
 open func load(anchor: UInt64, after: Bool)async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1182,9 +1066,6 @@ open func load(anchor: UInt64, after: Bool)async throws   {
         )
 }
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
-     */
 open func next(version: UInt64?)async throws  -> ChatView  {
     return
         try  await uniffiRustCallAsync(
@@ -1202,9 +1083,6 @@ open func next(version: UInt64?)async throws  -> ChatView  {
         )
 }
     
-    /**
-     * Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
-     */
 open func setPosition(seq: UInt64?)  {try! rustCall() {
     uniffi_throng_ffi_fn_method_chat_set_position(
             self.uniffiCloneHandle(),
@@ -1213,9 +1091,6 @@ open func setPosition(seq: UInt64?)  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the current snapshot. Fails once the view is closed.
-     */
 open func shown()throws  -> Shown  {
     return try  FfiConverterTypeShown_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_chat_shown(
@@ -1224,9 +1099,6 @@ open func shown()throws  -> Shown  {
 })
 }
     
-    /**
-     * Creates a reader of the rows. With `pending`, they end with the user's pending and failed messages.
-     */
 open func reader(pending: Bool) -> RowReader  {
     return try!  FfiConverterTypeRowReader_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_chat_reader(
@@ -1286,157 +1158,65 @@ public func FfiConverterTypeChat_lower(_ value: Chat) -> UInt64 {
 
 
 
-/**
- * One user's session.
- */
 public protocol ClientProtocol: AnyObject, Sendable {
     
-    /**
-     * Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
-     */
     func openChat(group: String, channel: String, kind: ViewKind, window: UInt32?) async throws  -> Chat
     
-    /**
-     * Like `Command::Background`, but not in call order.
-     */
     func background() async 
     
-    /**
-     * Enqueues a request behind all earlier ones, without blocking. Await the response on the returned call.
-     */
     func begin(request: Request)  -> Call
     
-    /**
-     * Opens a view of the channel list for one reader. The last known list is available immediately.
-     */
     func channels()  -> Channels
     
-    /**
-     * Opens a live view of a channel. Entries in the local store are available immediately.
-     */
     func chat(group: String, channel: String) throws  -> Chat
     
-    /**
-     * Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
-     */
     func chatWith(group: String, channel: String, allowSkip: Bool) throws  -> Chat
     
-    /**
-     * Closes the session and notifies the edge.
-     */
     func disconnect() async 
     
-    /**
-     * Like `Command::Foreground`, but not in call order.
-     */
     func foreground() async throws 
     
-    /**
-     * Marks a channel as processed up to a position, where the next run resumes. It blocks while it writes to the store.
-     */
     func hasDone(group: String, channel: String, place: Place) throws 
     
-    /**
-     * Records the read position of a channel for all devices. Returns immediately.
-     */
     func hasRead(group: String, channel: String, place: Place) throws 
     
-    /**
-     * Receives the entries of all capped groups after `cursor`; without one, from the beginning or from now. The first
-     * `receive` opens the inbox.
-     */
     func inbox(cursor: String?, fromBeginning: Bool) throws  -> Notices
     
-    /**
-     * Watches the read receipts of a channel.
-     */
     func liveReceipts(group: String, channel: String) throws  -> LiveReceipts
     
-    /**
-     * Like `Command::NetworkChanged`, but not in call order.
-     */
     func networkChanged() async throws 
     
-    /**
-     * Waits until the session is open. Fails if the client is closed, or cannot get a token or trust an edge at its start.
-     */
     func opened() async throws 
     
-    /**
-     * Opens a view of the outbox for one reader.
-     */
     func outbox()  -> Outbox
     
-    /**
-     * Receives notices from now on that profiles which this client has read may have changed.
-     */
     func profileChanges()  -> Notices
     
-    /**
-     * Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
-     * is closed.
-     */
     func rateLimits(last: [RateLimit]?) async  -> [RateLimit]?
     
-    /**
-     * Sends a request and waits for the response. Cancelling the wait does not cancel the request.
-     */
     func request(request: Request) async throws  -> Answer
     
-    /**
-     * Receives the signals of all groups from now on. If the reader lags, the oldest ones are dropped.
-     */
     func signals()  -> Notices
     
-    /**
-     * Returns the connection state as soon as it differs from `last`.
-     */
     func state(last: SessionState?) async  -> SessionState
     
-    /**
-     * Describes the damaged store file that was set aside, if there is one.
-     */
     func storeDamage()  -> String?
     
-    /**
-     * Enqueues a command behind all earlier ones, without blocking. Await the reply on the returned call.
-     */
     func submit(command: Command)  -> Call
     
-    /**
-     * Subscribes to a channel.
-     */
     func subscribe(group: String, channel: String, start: Start) async throws  -> Entries
     
-    /**
-     * Returns the transport in use, or nothing without a session.
-     */
     func transport()  -> Transport?
     
-    /**
-     * Takes the unacknowledged messages of an earlier run. The first call returns all of them.
-     */
     func unsent()  -> [Unsent]
     
-    /**
-     * Returns the outbox's uploads, which the language must perform.
-     */
     func uploads()  -> Uploads
     
-    /**
-     * Returns the authenticated user; before the first session, that of the configuration.
-     */
     func user()  -> String?
     
-    /**
-     * Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
-     */
     func view(group: String, channel: String, kind: ViewKind) throws  -> Chat
     
 }
-/**
- * One user's session.
- */
 open class Client: ClientProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -1488,9 +1268,6 @@ open class Client: ClientProtocol, @unchecked Sendable {
     }
 
     
-    /**
-     * Starts a client without waiting for the network. It reads the certificates and the store on the caller's thread.
-     */
 public static func `open`(config: Config, options: StartOptions, tokens: Tokens)throws  -> Client  {
     return try  FfiConverterTypeClient_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_constructor_client_open(
@@ -1501,9 +1278,6 @@ public static func `open`(config: Config, options: StartOptions, tokens: Tokens)
 })
 }
     
-    /**
-     * Like `open`, with the default options.
-     */
 public static func start(config: Config, tokens: Tokens)throws  -> Client  {
     return try  FfiConverterTypeClient_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_constructor_client_start(
@@ -1513,10 +1287,6 @@ public static func start(config: Config, tokens: Tokens)throws  -> Client  {
 })
 }
     
-    /**
-     * Like `start`, but trusts these DER certificates in place of `config.ca`. Android provides the system's CAs only
-     * through Java.
-     */
 public static func startWithRoots(config: Config, roots: [Data], tokens: Tokens)throws  -> Client  {
     return try  FfiConverterTypeClient_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_constructor_client_start_with_roots(
@@ -1529,9 +1299,6 @@ public static func startWithRoots(config: Config, roots: [Data], tokens: Tokens)
     
 
     
-    /**
-     * Like `view`, but reads the local store on the library's thread. With a `window`, the view keeps at most this many messages.
-     */
 open func openChat(group: String, channel: String, kind: ViewKind, window: UInt32?)async throws  -> Chat  {
     return
         try  await uniffiRustCallAsync(
@@ -1549,9 +1316,6 @@ open func openChat(group: String, channel: String, kind: ViewKind, window: UInt3
         )
 }
     
-    /**
-     * Like `Command::Background`, but not in call order.
-     */
 open func background()async   {
     return
         try!  await uniffiRustCallAsync(
@@ -1570,9 +1334,6 @@ open func background()async   {
         )
 }
     
-    /**
-     * Enqueues a request behind all earlier ones, without blocking. Await the response on the returned call.
-     */
 open func begin(request: Request) -> Call  {
     return try!  FfiConverterTypeCall_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_begin(
@@ -1582,9 +1343,6 @@ open func begin(request: Request) -> Call  {
 })
 }
     
-    /**
-     * Opens a view of the channel list for one reader. The last known list is available immediately.
-     */
 open func channels() -> Channels  {
     return try!  FfiConverterTypeChannels_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_channels(
@@ -1593,9 +1351,6 @@ open func channels() -> Channels  {
 })
 }
     
-    /**
-     * Opens a live view of a channel. Entries in the local store are available immediately.
-     */
 open func chat(group: String, channel: String)throws  -> Chat  {
     return try  FfiConverterTypeChat_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_chat(
@@ -1606,9 +1361,6 @@ open func chat(group: String, channel: String)throws  -> Chat  {
 })
 }
     
-    /**
-     * Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
-     */
 open func chatWith(group: String, channel: String, allowSkip: Bool)throws  -> Chat  {
     return try  FfiConverterTypeChat_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_chat_with(
@@ -1620,9 +1372,6 @@ open func chatWith(group: String, channel: String, allowSkip: Bool)throws  -> Ch
 })
 }
     
-    /**
-     * Closes the session and notifies the edge.
-     */
 open func disconnect()async   {
     return
         try!  await uniffiRustCallAsync(
@@ -1641,9 +1390,6 @@ open func disconnect()async   {
         )
 }
     
-    /**
-     * Like `Command::Foreground`, but not in call order.
-     */
 open func foreground()async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1661,9 +1407,6 @@ open func foreground()async throws   {
         )
 }
     
-    /**
-     * Marks a channel as processed up to a position, where the next run resumes. It blocks while it writes to the store.
-     */
 open func hasDone(group: String, channel: String, place: Place)throws   {try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_has_done(
             self.uniffiCloneHandle(),
@@ -1674,9 +1417,6 @@ open func hasDone(group: String, channel: String, place: Place)throws   {try rus
 }
 }
     
-    /**
-     * Records the read position of a channel for all devices. Returns immediately.
-     */
 open func hasRead(group: String, channel: String, place: Place)throws   {try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_has_read(
             self.uniffiCloneHandle(),
@@ -1687,10 +1427,6 @@ open func hasRead(group: String, channel: String, place: Place)throws   {try rus
 }
 }
     
-    /**
-     * Receives the entries of all capped groups after `cursor`; without one, from the beginning or from now. The first
-     * `receive` opens the inbox.
-     */
 open func inbox(cursor: String?, fromBeginning: Bool)throws  -> Notices  {
     return try  FfiConverterTypeNotices_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_inbox(
@@ -1701,9 +1437,6 @@ open func inbox(cursor: String?, fromBeginning: Bool)throws  -> Notices  {
 })
 }
     
-    /**
-     * Watches the read receipts of a channel.
-     */
 open func liveReceipts(group: String, channel: String)throws  -> LiveReceipts  {
     return try  FfiConverterTypeLiveReceipts_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_live_receipts(
@@ -1714,9 +1447,6 @@ open func liveReceipts(group: String, channel: String)throws  -> LiveReceipts  {
 })
 }
     
-    /**
-     * Like `Command::NetworkChanged`, but not in call order.
-     */
 open func networkChanged()async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1734,9 +1464,6 @@ open func networkChanged()async throws   {
         )
 }
     
-    /**
-     * Waits until the session is open. Fails if the client is closed, or cannot get a token or trust an edge at its start.
-     */
 open func opened()async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -1754,9 +1481,6 @@ open func opened()async throws   {
         )
 }
     
-    /**
-     * Opens a view of the outbox for one reader.
-     */
 open func outbox() -> Outbox  {
     return try!  FfiConverterTypeOutbox_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_outbox(
@@ -1765,9 +1489,6 @@ open func outbox() -> Outbox  {
 })
 }
     
-    /**
-     * Receives notices from now on that profiles which this client has read may have changed.
-     */
 open func profileChanges() -> Notices  {
     return try!  FfiConverterTypeNotices_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_profile_changes(
@@ -1776,10 +1497,6 @@ open func profileChanges() -> Notices  {
 })
 }
     
-    /**
-     * Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
-     * is closed.
-     */
 open func rateLimits(last: [RateLimit]?)async  -> [RateLimit]?  {
     return
         try!  await uniffiRustCallAsync(
@@ -1798,9 +1515,6 @@ open func rateLimits(last: [RateLimit]?)async  -> [RateLimit]?  {
         )
 }
     
-    /**
-     * Sends a request and waits for the response. Cancelling the wait does not cancel the request.
-     */
 open func request(request: Request)async throws  -> Answer  {
     return
         try  await uniffiRustCallAsync(
@@ -1818,9 +1532,6 @@ open func request(request: Request)async throws  -> Answer  {
         )
 }
     
-    /**
-     * Receives the signals of all groups from now on. If the reader lags, the oldest ones are dropped.
-     */
 open func signals() -> Notices  {
     return try!  FfiConverterTypeNotices_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_signals(
@@ -1829,9 +1540,6 @@ open func signals() -> Notices  {
 })
 }
     
-    /**
-     * Returns the connection state as soon as it differs from `last`.
-     */
 open func state(last: SessionState?)async  -> SessionState  {
     return
         try!  await uniffiRustCallAsync(
@@ -1850,9 +1558,6 @@ open func state(last: SessionState?)async  -> SessionState  {
         )
 }
     
-    /**
-     * Describes the damaged store file that was set aside, if there is one.
-     */
 open func storeDamage() -> String?  {
     return try!  FfiConverterOptionString.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_store_damage(
@@ -1861,9 +1566,6 @@ open func storeDamage() -> String?  {
 })
 }
     
-    /**
-     * Enqueues a command behind all earlier ones, without blocking. Await the reply on the returned call.
-     */
 open func submit(command: Command) -> Call  {
     return try!  FfiConverterTypeCall_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_submit(
@@ -1873,9 +1575,6 @@ open func submit(command: Command) -> Call  {
 })
 }
     
-    /**
-     * Subscribes to a channel.
-     */
 open func subscribe(group: String, channel: String, start: Start)async throws  -> Entries  {
     return
         try  await uniffiRustCallAsync(
@@ -1893,9 +1592,6 @@ open func subscribe(group: String, channel: String, start: Start)async throws  -
         )
 }
     
-    /**
-     * Returns the transport in use, or nothing without a session.
-     */
 open func transport() -> Transport?  {
     return try!  FfiConverterOptionTypeTransport.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_transport(
@@ -1904,9 +1600,6 @@ open func transport() -> Transport?  {
 })
 }
     
-    /**
-     * Takes the unacknowledged messages of an earlier run. The first call returns all of them.
-     */
 open func unsent() -> [Unsent]  {
     return try!  FfiConverterSequenceTypeUnsent.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_unsent(
@@ -1915,9 +1608,6 @@ open func unsent() -> [Unsent]  {
 })
 }
     
-    /**
-     * Returns the outbox's uploads, which the language must perform.
-     */
 open func uploads() -> Uploads  {
     return try!  FfiConverterTypeUploads_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_uploads(
@@ -1926,9 +1616,6 @@ open func uploads() -> Uploads  {
 })
 }
     
-    /**
-     * Returns the authenticated user; before the first session, that of the configuration.
-     */
 open func user() -> String?  {
     return try!  FfiConverterOptionString.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_user(
@@ -1937,9 +1624,6 @@ open func user() -> String?  {
 })
 }
     
-    /**
-     * Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
-     */
 open func view(group: String, channel: String, kind: ViewKind)throws  -> Chat  {
     return try  FfiConverterTypeChat_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_method_client_view(
@@ -2001,46 +1685,21 @@ public func FfiConverterTypeClient_lower(_ value: Client) -> UInt64 {
 
 
 
-/**
- * A channel's entries: in order, without gaps and exactly once. Releasing the object unsubscribes.
- */
 public protocol EntriesProtocol: AnyObject, Sendable {
     
-    /**
-     * Confirms an event as processed without requesting the next one.
-     */
     func done(number: UInt64) 
     
-    /**
-     * Unsubscribes, and wakes any pending `receive`.
-     */
     func end() async 
     
-    /**
-     * The reason why the cluster ended the subscription, once the stream has ended.
-     */
     func ended() async  -> String?
     
-    /**
-     * Like [`Self::receive`], with the frozen types. Returns nothing instead of failing, see [`Self::ended`].
-     */
     func next(received: UInt64) async  -> Next?
     
-    /**
-     * Returns the event after number `received` (0 at first), or nothing once the subscription or the client is closed.
-     * Fails if the cluster has ended the subscription. The call confirms event `received` as processed. Cancel-safe.
-     */
     func receive(received: UInt64) async throws  -> Received?
     
-    /**
-     * The position after which every entry is delivered.
-     */
     func start()  -> Place
     
 }
-/**
- * A channel's entries: in order, without gaps and exactly once. Releasing the object unsubscribes.
- */
 open class Entries: EntriesProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2094,9 +1753,6 @@ open class Entries: EntriesProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Confirms an event as processed without requesting the next one.
-     */
 open func done(number: UInt64)  {try! rustCall() {
     uniffi_throng_ffi_fn_method_entries_done(
             self.uniffiCloneHandle(),
@@ -2105,9 +1761,6 @@ open func done(number: UInt64)  {try! rustCall() {
 }
 }
     
-    /**
-     * Unsubscribes, and wakes any pending `receive`.
-     */
 open func end()async   {
     return
         try!  await uniffiRustCallAsync(
@@ -2126,9 +1779,6 @@ open func end()async   {
         )
 }
     
-    /**
-     * The reason why the cluster ended the subscription, once the stream has ended.
-     */
 open func ended()async  -> String?  {
     return
         try!  await uniffiRustCallAsync(
@@ -2147,9 +1797,6 @@ open func ended()async  -> String?  {
         )
 }
     
-    /**
-     * Like [`Self::receive`], with the frozen types. Returns nothing instead of failing, see [`Self::ended`].
-     */
 open func next(received: UInt64)async  -> Next?  {
     return
         try!  await uniffiRustCallAsync(
@@ -2168,10 +1815,6 @@ open func next(received: UInt64)async  -> Next?  {
         )
 }
     
-    /**
-     * Returns the event after number `received` (0 at first), or nothing once the subscription or the client is closed.
-     * Fails if the cluster has ended the subscription. The call confirms event `received` as processed. Cancel-safe.
-     */
 open func receive(received: UInt64)async throws  -> Received?  {
     return
         try  await uniffiRustCallAsync(
@@ -2189,9 +1832,6 @@ open func receive(received: UInt64)async throws  -> Received?  {
         )
 }
     
-    /**
-     * The position after which every entry is delivered.
-     */
 open func start() -> Place  {
     return try!  FfiConverterTypePlace_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_entries_start(
@@ -2250,25 +1890,13 @@ public func FfiConverterTypeEntries_lower(_ value: Entries) -> UInt64 {
 
 
 
-/**
- * A watch of a channel's read receipts. Releasing the object ends it.
- */
 public protocol LiveReceiptsProtocol: AnyObject, Sendable {
     
-    /**
-     * Ends the watch, and fails any pending `next`.
-     */
     func end() 
     
-    /**
-     * Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
-     */
     func next(last: [String: Place]?) async throws  -> [String: Place]
     
 }
-/**
- * A watch of a channel's read receipts. Releasing the object ends it.
- */
 open class LiveReceipts: LiveReceiptsProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2322,9 +1950,6 @@ open class LiveReceipts: LiveReceiptsProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Ends the watch, and fails any pending `next`.
-     */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_livereceipts_end(
             self.uniffiCloneHandle(),$0
@@ -2332,9 +1957,6 @@ open func end()  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
-     */
 open func next(last: [String: Place]?)async throws  -> [String: Place]  {
     return
         try  await uniffiRustCallAsync(
@@ -2402,26 +2024,13 @@ public func FfiConverterTypeLiveReceipts_lower(_ value: LiveReceipts) -> UInt64 
 
 
 
-/**
- * A client's incoming signals, its profile changes or its inbox, for one reader.
- */
 public protocol NoticesProtocol: AnyObject, Sendable {
     
-    /**
-     * Closes the stream, and wakes any pending `receive`.
-     */
     func end() 
     
-    /**
-     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
-     * inbox can fail. Cancel-safe.
-     */
     func receive(received: UInt64) async throws  -> Received?
     
 }
-/**
- * A client's incoming signals, its profile changes or its inbox, for one reader.
- */
 open class Notices: NoticesProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2475,9 +2084,6 @@ open class Notices: NoticesProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Closes the stream, and wakes any pending `receive`.
-     */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_notices_end(
             self.uniffiCloneHandle(),$0
@@ -2485,10 +2091,6 @@ open func end()  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
-     * inbox can fail. Cancel-safe.
-     */
 open func receive(received: UInt64)async throws  -> Received?  {
     return
         try  await uniffiRustCallAsync(
@@ -2556,26 +2158,13 @@ public func FfiConverterTypeNotices_lower(_ value: Notices) -> UInt64 {
 
 
 
-/**
- * A live view of the outbox, for one reader. It does not keep its client open.
- */
 public protocol OutboxProtocol: AnyObject, Sendable {
     
-    /**
-     * Closes the view, and wakes any pending `next`.
-     */
     func end() 
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
-     * closed. Cancel-safe.
-     */
     func next(version: UInt64?) async  -> OutboxView?
     
 }
-/**
- * A live view of the outbox, for one reader. It does not keep its client open.
- */
 open class Outbox: OutboxProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2629,9 +2218,6 @@ open class Outbox: OutboxProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Closes the view, and wakes any pending `next`.
-     */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_outbox_end(
             self.uniffiCloneHandle(),$0
@@ -2639,10 +2225,6 @@ open func end()  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the current snapshot as soon as it differs from `version`, or nothing once the client or the view is
-     * closed. Cancel-safe.
-     */
 open func next(version: UInt64?)async  -> OutboxView?  {
     return
         try!  await uniffiRustCallAsync(
@@ -2711,20 +2293,11 @@ public func FfiConverterTypeOutbox_lower(_ value: Outbox) -> UInt64 {
 
 
 
-/**
- * A guard during which the library's threads are paused.
- */
 public protocol PausedProtocol: AnyObject, Sendable {
     
-    /**
-     * Resumes the threads. Call it in the parent only.
-     */
     func resume() 
     
 }
-/**
- * A guard during which the library's threads are paused.
- */
 open class Paused: PausedProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2778,9 +2351,6 @@ open class Paused: PausedProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Resumes the threads. Call it in the parent only.
-     */
 open func resume()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_paused_resume(
             self.uniffiCloneHandle(),$0
@@ -2838,21 +2408,11 @@ public func FfiConverterTypePaused_lower(_ value: Paused) -> UInt64 {
 
 
 
-/**
- * One reader of a chat's rows.
- */
 public protocol RowReaderProtocol: AnyObject, Sendable {
     
-    /**
-     * Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
-     * An error is final. Cancel-safe.
-     */
     func next(applied: UInt64) async throws  -> RowDiff
     
 }
-/**
- * One reader of a chat's rows.
- */
 open class RowReader: RowReaderProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -2906,10 +2466,6 @@ open class RowReader: RowReaderProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Returns the diff after number `applied`. For 0 it returns at once, with the difference from an empty list.
-     * An error is final. Cancel-safe.
-     */
 open func next(applied: UInt64)async throws  -> RowDiff  {
     return
         try  await uniffiRustCallAsync(
@@ -2977,30 +2533,15 @@ public func FfiConverterTypeRowReader_lower(_ value: RowReader) -> UInt64 {
 
 
 
-/**
- * Opens one subscription. Releasing the object ends a subscription that was not taken.
- */
 public protocol SubscriberProtocol: AnyObject, Sendable {
     
-    /**
-     * Like [`Client::subscribe`].
-     */
     func `open`(group: String, channel: String, start: Start) async throws 
     
-    /**
-     * Subscribes to the entries after a time in Unix milliseconds.
-     */
     func openAfterTime(group: String, channel: String, tsMs: UInt64) async throws 
     
-    /**
-     * Hands over the subscription, if it has opened.
-     */
     func take()  -> Entries?
     
 }
-/**
- * Opens one subscription. Releasing the object ends a subscription that was not taken.
- */
 open class Subscriber: SubscriberProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -3040,9 +2581,6 @@ open class Subscriber: SubscriberProtocol, @unchecked Sendable {
     public func uniffiCloneHandle() -> UInt64 {
         return try! rustCall { uniffi_throng_ffi_fn_clone_subscriber(self.handle, $0) }
     }
-    /**
-     * Creates a subscriber without a subscription. With `allow_skip`, the edge may skip entries of a hot channel.
-     */
 public convenience init(client: Client, allowSkip: Bool) {
     let handle =
         try! rustCall() {
@@ -3066,9 +2604,6 @@ public convenience init(client: Client, allowSkip: Bool) {
     
 
     
-    /**
-     * Like [`Client::subscribe`].
-     */
 open func `open`(group: String, channel: String, start: Start)async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -3086,9 +2621,6 @@ open func `open`(group: String, channel: String, start: Start)async throws   {
         )
 }
     
-    /**
-     * Subscribes to the entries after a time in Unix milliseconds.
-     */
 open func openAfterTime(group: String, channel: String, tsMs: UInt64)async throws   {
     return
         try  await uniffiRustCallAsync(
@@ -3106,9 +2638,6 @@ open func openAfterTime(group: String, channel: String, tsMs: UInt64)async throw
         )
 }
     
-    /**
-     * Hands over the subscription, if it has opened.
-     */
 open func take() -> Entries?  {
     return try!  FfiConverterOptionTypeEntries.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_subscriber_take(
@@ -3167,20 +2696,11 @@ public func FfiConverterTypeSubscriber_lower(_ value: Subscriber) -> UInt64 {
 
 
 
-/**
- * The application's source of access tokens.
- */
 public protocol Tokens: AnyObject, Sendable {
     
-    /**
-     * Returns a fresh token for the user. Called for each connection, on a thread that may block.
-     */
     func token() throws  -> String
     
 }
-/**
- * The application's source of access tokens.
- */
 open class TokensImpl: Tokens, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -3234,9 +2754,6 @@ open class TokensImpl: Tokens, @unchecked Sendable {
     
 
     
-    /**
-     * Returns a fresh token for the user. Called for each connection, on a thread that may block.
-     */
 open func token()throws  -> String  {
     return try  FfiConverterString.lift(try rustCallWithError(FfiConverterTypeNoToken_lift) {
     uniffi_throng_ffi_fn_method_tokens_token(
@@ -3364,45 +2881,21 @@ public func FfiConverterTypeTokens_lower(_ value: Tokens) -> UInt64 {
 
 
 
-/**
- * An unacknowledged message of an earlier run. The client retries it automatically.
- */
 public protocol UnsentProtocol: AnyObject, Sendable {
     
-    /**
-     * The message's files.
-     */
     func attachments()  -> [Attachment]
     
-    /**
-     * The message body.
-     */
     func body()  -> Data
     
-    /**
-     * The destination channel.
-     */
     func channel()  -> String
     
-    /**
-     * The destination group.
-     */
     func group()  -> String
     
-    /**
-     * Waits for the ack.
-     */
     func stored() async throws  -> Ack
     
-    /**
-     * For a reply in a thread: its root.
-     */
     func threadRoot()  -> Place?
     
 }
-/**
- * An unacknowledged message of an earlier run. The client retries it automatically.
- */
 open class Unsent: UnsentProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -3456,9 +2949,6 @@ open class Unsent: UnsentProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * The message's files.
-     */
 open func attachments() -> [Attachment]  {
     return try!  FfiConverterSequenceTypeAttachment.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_unsent_attachments(
@@ -3467,9 +2957,6 @@ open func attachments() -> [Attachment]  {
 })
 }
     
-    /**
-     * The message body.
-     */
 open func body() -> Data  {
     return try!  FfiConverterData.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_unsent_body(
@@ -3478,9 +2965,6 @@ open func body() -> Data  {
 })
 }
     
-    /**
-     * The destination channel.
-     */
 open func channel() -> String  {
     return try!  FfiConverterString.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_unsent_channel(
@@ -3489,9 +2973,6 @@ open func channel() -> String  {
 })
 }
     
-    /**
-     * The destination group.
-     */
 open func group() -> String  {
     return try!  FfiConverterString.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_unsent_group(
@@ -3500,9 +2981,6 @@ open func group() -> String  {
 })
 }
     
-    /**
-     * Waits for the ack.
-     */
 open func stored()async throws  -> Ack  {
     return
         try  await uniffiRustCallAsync(
@@ -3520,9 +2998,6 @@ open func stored()async throws  -> Ack  {
         )
 }
     
-    /**
-     * For a reply in a thread: its root.
-     */
 open func threadRoot() -> Place?  {
     return try!  FfiConverterOptionTypePlace.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_unsent_thread_root(
@@ -3581,35 +3056,17 @@ public func FfiConverterTypeUnsent_lower(_ value: Unsent) -> UInt64 {
 
 
 
-/**
- * One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
- */
 public protocol UploadProtocol: AnyObject, Sendable {
     
-    /**
-     * Waits until the upload is finished, or the outbox has cancelled it.
-     */
     func ended() async 
     
-    /**
-     * Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
-     */
     func finish(error: String?) 
     
-    /**
-     * Reports the number of bytes sent so far.
-     */
     func progress(sent: UInt64) 
     
-    /**
-     * Returns the request to send.
-     */
     func request()  -> UploadRequest
     
 }
-/**
- * One `PUT` of a file, without redirects or retries. Releasing the object before `finish` is a failure.
- */
 open class Upload: UploadProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -3663,9 +3120,6 @@ open class Upload: UploadProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Waits until the upload is finished, or the outbox has cancelled it.
-     */
 open func ended()async   {
     return
         try!  await uniffiRustCallAsync(
@@ -3684,9 +3138,6 @@ open func ended()async   {
         )
 }
     
-    /**
-     * Reports the status 200, or else an `error`, whose text must not contain the URL. The outbox retries a failure.
-     */
 open func finish(error: String?)  {try! rustCall() {
     uniffi_throng_ffi_fn_method_upload_finish(
             self.uniffiCloneHandle(),
@@ -3695,9 +3146,6 @@ open func finish(error: String?)  {try! rustCall() {
 }
 }
     
-    /**
-     * Reports the number of bytes sent so far.
-     */
 open func progress(sent: UInt64)  {try! rustCall() {
     uniffi_throng_ffi_fn_method_upload_progress(
             self.uniffiCloneHandle(),
@@ -3706,9 +3154,6 @@ open func progress(sent: UInt64)  {try! rustCall() {
 }
 }
     
-    /**
-     * Returns the request to send.
-     */
 open func request() -> UploadRequest  {
     return try!  FfiConverterTypeUploadRequest_lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_upload_request(
@@ -3767,20 +3212,11 @@ public func FfiConverterTypeUpload_lower(_ value: Upload) -> UInt64 {
 
 
 
-/**
- * The uploads of one client. It does not keep that client open.
- */
 public protocol UploadsProtocol: AnyObject, Sendable {
     
-    /**
-     * Returns the next upload to start, or nothing once the client is closed.
-     */
     func next() async  -> Upload?
     
 }
-/**
- * The uploads of one client. It does not keep that client open.
- */
 open class Uploads: UploadsProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
 
@@ -3834,9 +3270,6 @@ open class Uploads: UploadsProtocol, @unchecked Sendable {
     
 
     
-    /**
-     * Returns the next upload to start, or nothing once the client is closed.
-     */
 open func next()async  -> Upload?  {
     return
         try!  await uniffiRustCallAsync(
@@ -3903,35 +3336,14 @@ public func FfiConverterTypeUploads_lower(_ value: Uploads) -> UInt64 {
 
 
 
-/**
- * The acknowledgement of a stored message or change.
- */
 public struct Ack: Equatable, Hashable {
-    /**
-     * Its position.
-     */
     public let place: Place
-    /**
-     * The server timestamp, in Unix milliseconds.
-     */
     public let tsMs: UInt64
-    /**
-     * Whether an earlier attempt had already stored it.
-     */
     public let `repeat`: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Its position.
-         */place: Place, 
-        /**
-         * The server timestamp, in Unix milliseconds.
-         */tsMs: UInt64, 
-        /**
-         * Whether an earlier attempt had already stored it.
-         */`repeat`: Bool) {
+    public init(place: Place, tsMs: UInt64, `repeat`: Bool) {
         self.place = place
         self.tsMs = tsMs
         self.`repeat` = `repeat`
@@ -3982,9 +3394,6 @@ public func FfiConverterTypeAck_lower(_ value: Ack) -> RustBuffer {
 }
 
 
-/**
- * A file of a message.
- */
 public struct Attachment: Equatable, Hashable {
     public let id: UInt64
     public let name: String
@@ -4063,35 +3472,14 @@ public func FfiConverterTypeAttachment_lower(_ value: Attachment) -> RustBuffer 
 }
 
 
-/**
- * The typists and viewers of a channel.
- */
 public struct Audience: Equatable, Hashable {
-    /**
-     * Up to three of the other users who are typing.
-     */
     public let typists: [String]
-    /**
-     * The approximate number of other users who are typing, including the named ones.
-     */
     public let typing: UInt32
-    /**
-     * The approximate number of subscribed sessions, if it is known.
-     */
     public let viewers: UInt32?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Up to three of the other users who are typing.
-         */typists: [String], 
-        /**
-         * The approximate number of other users who are typing, including the named ones.
-         */typing: UInt32, 
-        /**
-         * The approximate number of subscribed sessions, if it is known.
-         */viewers: UInt32?) {
+    public init(typists: [String], typing: UInt32, viewers: UInt32?) {
         self.typists = typists
         self.typing = typing
         self.viewers = viewers
@@ -4142,35 +3530,14 @@ public func FfiConverterTypeAudience_lower(_ value: Audience) -> RustBuffer {
 }
 
 
-/**
- * The options of a ban. Without an end or a duration, it is permanent.
- */
 public struct BanTerms: Equatable, Hashable {
-    /**
-     * The end of the ban, in Unix milliseconds by the cluster's clock.
-     */
     public let untilMs: UInt64?
-    /**
-     * The duration of the ban, which takes precedence over `until_ms`.
-     */
     public let durationMs: UInt64?
-    /**
-     * How far back the user's messages are deleted.
-     */
     public let deleteMessagesMs: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The end of the ban, in Unix milliseconds by the cluster's clock.
-         */untilMs: UInt64?, 
-        /**
-         * The duration of the ban, which takes precedence over `until_ms`.
-         */durationMs: UInt64?, 
-        /**
-         * How far back the user's messages are deleted.
-         */deleteMessagesMs: UInt64) {
+    public init(untilMs: UInt64?, durationMs: UInt64?, deleteMessagesMs: UInt64) {
         self.untilMs = untilMs
         self.durationMs = durationMs
         self.deleteMessagesMs = deleteMessagesMs
@@ -4221,9 +3588,6 @@ public func FfiConverterTypeBanTerms_lower(_ value: BanTerms) -> RustBuffer {
 }
 
 
-/**
- * A ban that is in effect.
- */
 public struct BannedUser: Equatable, Hashable {
     public let user: String
     public let untilMs: UInt64?
@@ -4290,42 +3654,15 @@ public func FfiConverterTypeBannedUser_lower(_ value: BannedUser) -> RustBuffer 
 }
 
 
-/**
- * The blocks of 300 entries that have changed in a range of the log.
- */
 public struct BlockVersions: Equatable, Hashable {
-    /**
-     * The position of the channel's newest entry.
-     */
     public let head: Place
-    /**
-     * The sequence number of the oldest retained entry.
-     */
     public let oldest: UInt64
-    /**
-     * The result is complete up to this sequence number; the rest of the range needs another request.
-     */
     public let through: UInt64
-    /**
-     * The changed blocks, ascending.
-     */
     public let changed: [ChangedBlock]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The position of the channel's newest entry.
-         */head: Place, 
-        /**
-         * The sequence number of the oldest retained entry.
-         */oldest: UInt64, 
-        /**
-         * The result is complete up to this sequence number; the rest of the range needs another request.
-         */through: UInt64, 
-        /**
-         * The changed blocks, ascending.
-         */changed: [ChangedBlock]) {
+    public init(head: Place, oldest: UInt64, through: UInt64, changed: [ChangedBlock]) {
         self.head = head
         self.oldest = oldest
         self.through = through
@@ -4379,28 +3716,13 @@ public func FfiConverterTypeBlockVersions_lower(_ value: BlockVersions) -> RustB
 }
 
 
-/**
- * A block with a changed message.
- */
 public struct ChangedBlock: Equatable, Hashable {
-    /**
-     * The block's index.
-     */
     public let block: UInt64
-    /**
-     * The sequence number of the latest change to any of its messages.
-     */
     public let version: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The block's index.
-         */block: UInt64, 
-        /**
-         * The sequence number of the latest change to any of its messages.
-         */version: UInt64) {
+    public init(block: UInt64, version: UInt64) {
         self.block = block
         self.version = version
     }
@@ -4448,49 +3770,16 @@ public func FfiConverterTypeChangedBlock_lower(_ value: ChangedBlock) -> RustBuf
 }
 
 
-/**
- * The unread counts of a channel.
- */
 public struct ChannelUnread: Equatable, Hashable {
-    /**
-     * The channel's name.
-     */
     public let channel: String
-    /**
-     * The number of unread messages.
-     */
     public let unread: UInt64
-    /**
-     * The number of unread messages that mention the user.
-     */
     public let mentions: UInt64
-    /**
-     * The last entry included in the counts.
-     */
     public let head: Place
-    /**
-     * The read position; seq 0 if nothing was read.
-     */
     public let read: Place
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The channel's name.
-         */channel: String, 
-        /**
-         * The number of unread messages.
-         */unread: UInt64, 
-        /**
-         * The number of unread messages that mention the user.
-         */mentions: UInt64, 
-        /**
-         * The last entry included in the counts.
-         */head: Place, 
-        /**
-         * The read position; seq 0 if nothing was read.
-         */read: Place) {
+    public init(channel: String, unread: UInt64, mentions: UInt64, head: Place, read: Place) {
         self.channel = channel
         self.unread = unread
         self.mentions = mentions
@@ -4547,28 +3836,13 @@ public func FfiConverterTypeChannelUnread_lower(_ value: ChannelUnread) -> RustB
 }
 
 
-/**
- * A snapshot of a channel view.
- */
 public struct ChatView: Equatable, Hashable {
-    /**
-     * Grows with every update.
-     */
     public let version: UInt64
-    /**
-     * The rows, oldest first.
-     */
     public let rows: [ChatRow]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Grows with every update.
-         */version: UInt64, 
-        /**
-         * The rows, oldest first.
-         */rows: [ChatRow]) {
+    public init(version: UInt64, rows: [ChatRow]) {
         self.version = version
         self.rows = rows
     }
@@ -4616,63 +3890,18 @@ public func FfiConverterTypeChatView_lower(_ value: ChatView) -> RustBuffer {
 }
 
 
-/**
- * The configuration of a client.
- */
 public struct Config: Equatable, Hashable {
-    /**
-     * The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
-     */
     public let edges: [String]
-    /**
-     * The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
-     */
     public let ca: String
-    /**
-     * The name in the edges' certificates, if it differs from the hosts in `edges`.
-     */
     public let serverName: String?
-    /**
-     * Identifies this installation.
-     */
     public let device: String
-    /**
-     * The path of the local store, a SQLite file. Without it, nothing is persisted.
-     */
     public let store: String?
-    /**
-     * The user that the tokens authenticate; required with `store`.
-     */
     public let user: String?
-    /**
-     * How many seconds a stored message is retried, including time offline; two minutes by default.
-     */
     public let sendsWaitS: UInt64?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
-         */edges: [String], 
-        /**
-         * The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
-         */ca: String, 
-        /**
-         * The name in the edges' certificates, if it differs from the hosts in `edges`.
-         */serverName: String?, 
-        /**
-         * Identifies this installation.
-         */device: String, 
-        /**
-         * The path of the local store, a SQLite file. Without it, nothing is persisted.
-         */store: String?, 
-        /**
-         * The user that the tokens authenticate; required with `store`.
-         */user: String?, 
-        /**
-         * How many seconds a stored message is retried, including time offline; two minutes by default.
-         */sendsWaitS: UInt64?) {
+    public init(edges: [String], ca: String, serverName: String?, device: String, store: String?, user: String?, sendsWaitS: UInt64?) {
         self.edges = edges
         self.ca = ca
         self.serverName = serverName
@@ -4735,35 +3964,14 @@ public func FfiConverterTypeConfig_lower(_ value: Config) -> RustBuffer {
 }
 
 
-/**
- * A level and its origin.
- */
 public struct EffectiveLevel: Equatable, Hashable {
-    /**
-     * The level.
-     */
     public let level: String
-    /**
-     * The deciding rule.
-     */
     public let rule: String
-    /**
-     * The expiry of the deciding setting, in Unix milliseconds.
-     */
     public let untilMs: UInt64?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The level.
-         */level: String, 
-        /**
-         * The deciding rule.
-         */rule: String, 
-        /**
-         * The expiry of the deciding setting, in Unix milliseconds.
-         */untilMs: UInt64?) {
+    public init(level: String, rule: String, untilMs: UInt64?) {
         self.level = level
         self.rule = rule
         self.untilMs = untilMs
@@ -4814,77 +4022,20 @@ public func FfiConverterTypeEffectiveLevel_lower(_ value: EffectiveLevel) -> Rus
 }
 
 
-/**
- * A log entry: a message, or a change to one.
- */
 public struct Entry: Equatable, Hashable {
-    /**
-     * The entry's position.
-     */
     public let place: Place
-    /**
-     * The server timestamp, in Unix milliseconds.
-     */
     public let tsMs: UInt64
-    /**
-     * 1 is a message, 2 to 5 are changes to one.
-     */
     public let kind: UInt8
-    /**
-     * The sender's idempotency key.
-     */
     public let id: UInt64
-    /**
-     * The sender's name.
-     */
     public let sender: String
-    /**
-     * The body. For a change, the current body of the target message.
-     */
     public let body: Data
-    /**
-     * For a change, the sequence number of the target message; otherwise 0.
-     */
     public let target: UInt64
-    /**
-     * Whether the content is missing: recalled, deleted, or targeted at other users.
-     */
     public let isGone: Bool
-    /**
-     * The key-value extensions.
-     */
     public let expansion: [String: String]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The entry's position.
-         */place: Place, 
-        /**
-         * The server timestamp, in Unix milliseconds.
-         */tsMs: UInt64, 
-        /**
-         * 1 is a message, 2 to 5 are changes to one.
-         */kind: UInt8, 
-        /**
-         * The sender's idempotency key.
-         */id: UInt64, 
-        /**
-         * The sender's name.
-         */sender: String, 
-        /**
-         * The body. For a change, the current body of the target message.
-         */body: Data, 
-        /**
-         * For a change, the sequence number of the target message; otherwise 0.
-         */target: UInt64, 
-        /**
-         * Whether the content is missing: recalled, deleted, or targeted at other users.
-         */isGone: Bool, 
-        /**
-         * The key-value extensions.
-         */expansion: [String: String]) {
+    public init(place: Place, tsMs: UInt64, kind: UInt8, id: UInt64, sender: String, body: Data, target: UInt64, isGone: Bool, expansion: [String: String]) {
         self.place = place
         self.tsMs = tsMs
         self.kind = kind
@@ -4953,35 +4104,14 @@ public func FfiConverterTypeEntry_lower(_ value: Entry) -> RustBuffer {
 }
 
 
-/**
- * A page of entries.
- */
 public struct EntryPage: Equatable, Hashable {
-    /**
-     * The entries, oldest first.
-     */
     public let entries: [LogEntry]
-    /**
-     * The position of the channel's newest entry.
-     */
     public let head: Place
-    /**
-     * The sequence number of the oldest retained entry.
-     */
     public let oldest: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The entries, oldest first.
-         */entries: [LogEntry], 
-        /**
-         * The position of the channel's newest entry.
-         */head: Place, 
-        /**
-         * The sequence number of the oldest retained entry.
-         */oldest: UInt64) {
+    public init(entries: [LogEntry], head: Place, oldest: UInt64) {
         self.entries = entries
         self.head = head
         self.oldest = oldest
@@ -5032,28 +4162,13 @@ public func FfiConverterTypeEntryPage_lower(_ value: EntryPage) -> RustBuffer {
 }
 
 
-/**
- * The result of a kick or a mute.
- */
 public struct Fence: Equatable, Hashable {
-    /**
-     * Channels in which it takes effect only when their shard is reachable again.
-     */
     public let pending: [String]
-    /**
-     * The number of further pending channels that are not listed.
-     */
     public let more: UInt32
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Channels in which it takes effect only when their shard is reachable again.
-         */pending: [String], 
-        /**
-         * The number of further pending channels that are not listed.
-         */more: UInt32) {
+    public init(pending: [String], more: UInt32) {
         self.pending = pending
         self.more = more
     }
@@ -5101,42 +4216,15 @@ public func FfiConverterTypeFence_lower(_ value: Fence) -> RustBuffer {
 }
 
 
-/**
- * A channel of a group.
- */
 public struct GroupChannel: Equatable, Hashable {
-    /**
-     * The channel's name.
-     */
     public let channel: String
-    /**
-     * Whether the channel is restricted to its access list.
-     */
     public let isPrivate: Bool
-    /**
-     * Whether the channel is read-only.
-     */
     public let isArchived: Bool
-    /**
-     * Whether this is the channel to open first.
-     */
     public let isDefault: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The channel's name.
-         */channel: String, 
-        /**
-         * Whether the channel is restricted to its access list.
-         */isPrivate: Bool, 
-        /**
-         * Whether the channel is read-only.
-         */isArchived: Bool, 
-        /**
-         * Whether this is the channel to open first.
-         */isDefault: Bool) {
+    public init(channel: String, isPrivate: Bool, isArchived: Bool, isDefault: Bool) {
         self.channel = channel
         self.isPrivate = isPrivate
         self.isArchived = isArchived
@@ -5190,35 +4278,14 @@ public func FfiConverterTypeGroupChannel_lower(_ value: GroupChannel) -> RustBuf
 }
 
 
-/**
- * The unread counts of a group.
- */
 public struct GroupUnread: Equatable, Hashable {
-    /**
-     * The group's name.
-     */
     public let group: String
-    /**
-     * The number of unread messages in all its channels.
-     */
     public let unread: UInt64
-    /**
-     * The number of unread messages that mention the user.
-     */
     public let mentions: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The group's name.
-         */group: String, 
-        /**
-         * The number of unread messages in all its channels.
-         */unread: UInt64, 
-        /**
-         * The number of unread messages that mention the user.
-         */mentions: UInt64) {
+    public init(group: String, unread: UInt64, mentions: UInt64) {
         self.group = group
         self.unread = unread
         self.mentions = mentions
@@ -5269,28 +4336,13 @@ public func FfiConverterTypeGroupUnread_lower(_ value: GroupUnread) -> RustBuffe
 }
 
 
-/**
- * The profile of a group or a channel. Unset fields are empty.
- */
 public struct Heading: Equatable, Hashable {
-    /**
-     * The name to display.
-     */
     public let title: String
-    /**
-     * The description.
-     */
     public let topic: String
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The name to display.
-         */title: String, 
-        /**
-         * The description.
-         */topic: String) {
+    public init(title: String, topic: String) {
         self.title = title
         self.topic = topic
     }
@@ -5338,28 +4390,13 @@ public func FfiConverterTypeHeading_lower(_ value: Heading) -> RustBuffer {
 }
 
 
-/**
- * A row with its identity.
- */
 public struct KeyedRow: Equatable, Hashable {
-    /**
-     * Unique among the rows. A pending message passes it on to its stored message.
-     */
     public let key: String
-    /**
-     * What to display.
-     */
     public let content: RowContent
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Unique among the rows. A pending message passes it on to its stored message.
-         */key: String, 
-        /**
-         * What to display.
-         */content: RowContent) {
+    public init(key: String, content: RowContent) {
         self.key = key
         self.content = content
     }
@@ -5407,49 +4444,16 @@ public func FfiConverterTypeKeyedRow_lower(_ value: KeyedRow) -> RustBuffer {
 }
 
 
-/**
- * The preview of a channel's last message.
- */
 public struct Last: Equatable, Hashable {
-    /**
-     * The sequence number.
-     */
     public let seq: UInt64
-    /**
-     * The timestamp, in Unix seconds.
-     */
     public let atS: UInt64
-    /**
-     * Whether it was recalled or deleted.
-     */
     public let isGone: Bool
-    /**
-     * The sender, if the row includes the content.
-     */
     public let sender: String?
-    /**
-     * The body, if the row includes the content. Long messages are omitted.
-     */
     public let body: Data?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The sequence number.
-         */seq: UInt64, 
-        /**
-         * The timestamp, in Unix seconds.
-         */atS: UInt64, 
-        /**
-         * Whether it was recalled or deleted.
-         */isGone: Bool, 
-        /**
-         * The sender, if the row includes the content.
-         */sender: String?, 
-        /**
-         * The body, if the row includes the content. Long messages are omitted.
-         */body: Data?) {
+    public init(seq: UInt64, atS: UInt64, isGone: Bool, sender: String?, body: Data?) {
         self.seq = seq
         self.atS = atS
         self.isGone = isGone
@@ -5506,133 +4510,28 @@ public func FfiConverterTypeLast_lower(_ value: Last) -> RustBuffer {
 }
 
 
-/**
- * A row of the channel list.
- */
 public struct ListRow: Equatable, Hashable {
-    /**
-     * The group of the channel.
-     */
     public let group: String
-    /**
-     * The channel's name.
-     */
     public let channel: String
-    /**
-     * The group's title; empty if it has none.
-     */
     public let groupTitle: String
-    /**
-     * The channel's title; empty if it has none.
-     */
     public let title: String
-    /**
-     * The number of unread messages.
-     */
     public let unread: UInt64
-    /**
-     * The number of unread messages that mention the user.
-     */
     public let mentions: UInt64
-    /**
-     * Whether the channel is restricted to its access list.
-     */
     public let isPrivate: Bool
-    /**
-     * Whether the user has pinned the channel.
-     */
     public let isPinned: Bool
-    /**
-     * Whether the user has hidden the channel until its next message.
-     */
     public let isHidden: Bool
-    /**
-     * Whether the user has a saved draft.
-     */
     public let hasDraft: Bool
-    /**
-     * The last entry included in the counts.
-     */
     public let head: Place
-    /**
-     * The read position; seq 0 if nothing was read.
-     */
     public let read: Place
-    /**
-     * The last message, if there is one.
-     */
     public let last: Preview?
-    /**
-     * The notification level, without quiet hours.
-     */
     public let notifications: EffectiveLevel
-    /**
-     * The channel's share of the badge count.
-     */
     public let badge: UInt64
-    /**
-     * Whether a shard is down, so that the row has its last known values, or none.
-     */
     public let isStale: Bool
-    /**
-     * The other user, if this is a direct chat.
-     */
     public let peer: String?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The group of the channel.
-         */group: String, 
-        /**
-         * The channel's name.
-         */channel: String, 
-        /**
-         * The group's title; empty if it has none.
-         */groupTitle: String, 
-        /**
-         * The channel's title; empty if it has none.
-         */title: String, 
-        /**
-         * The number of unread messages.
-         */unread: UInt64, 
-        /**
-         * The number of unread messages that mention the user.
-         */mentions: UInt64, 
-        /**
-         * Whether the channel is restricted to its access list.
-         */isPrivate: Bool, 
-        /**
-         * Whether the user has pinned the channel.
-         */isPinned: Bool, 
-        /**
-         * Whether the user has hidden the channel until its next message.
-         */isHidden: Bool, 
-        /**
-         * Whether the user has a saved draft.
-         */hasDraft: Bool, 
-        /**
-         * The last entry included in the counts.
-         */head: Place, 
-        /**
-         * The read position; seq 0 if nothing was read.
-         */read: Place, 
-        /**
-         * The last message, if there is one.
-         */last: Preview?, 
-        /**
-         * The notification level, without quiet hours.
-         */notifications: EffectiveLevel, 
-        /**
-         * The channel's share of the badge count.
-         */badge: UInt64, 
-        /**
-         * Whether a shard is down, so that the row has its last known values, or none.
-         */isStale: Bool, 
-        /**
-         * The other user, if this is a direct chat.
-         */peer: String?) {
+    public init(group: String, channel: String, groupTitle: String, title: String, unread: UInt64, mentions: UInt64, isPrivate: Bool, isPinned: Bool, isHidden: Bool, hasDraft: Bool, head: Place, read: Place, last: Preview?, notifications: EffectiveLevel, badge: UInt64, isStale: Bool, peer: String?) {
         self.group = group
         self.channel = channel
         self.groupTitle = groupTitle
@@ -5725,42 +4624,15 @@ public func FfiConverterTypeListRow_lower(_ value: ListRow) -> RustBuffer {
 }
 
 
-/**
- * A snapshot of the channel list.
- */
 public struct ListView: Equatable, Hashable {
-    /**
-     * Grows with every update.
-     */
     public let version: UInt64
-    /**
-     * The visible channels, pinned ones first and then by their last message, newest first. The hidden ones follow.
-     */
     public let rows: [ListRow]
-    /**
-     * Whether the list is cut at a limit, so that some channels are missing.
-     */
     public let isTruncated: Bool
-    /**
-     * Whether part of the cluster is down, so that rows may be stale and groups may be missing.
-     */
     public let isPartial: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Grows with every update.
-         */version: UInt64, 
-        /**
-         * The visible channels, pinned ones first and then by their last message, newest first. The hidden ones follow.
-         */rows: [ListRow], 
-        /**
-         * Whether the list is cut at a limit, so that some channels are missing.
-         */isTruncated: Bool, 
-        /**
-         * Whether part of the cluster is down, so that rows may be stale and groups may be missing.
-         */isPartial: Bool) {
+    public init(version: UInt64, rows: [ListRow], isTruncated: Bool, isPartial: Bool) {
         self.version = version
         self.rows = rows
         self.isTruncated = isTruncated
@@ -5814,70 +4686,19 @@ public func FfiConverterTypeListView_lower(_ value: ListView) -> RustBuffer {
 }
 
 
-/**
- * A row of the channel list. [`ListRow`] supersedes it.
- */
 public struct Listed: Equatable, Hashable {
-    /**
-     * The group of the channel.
-     */
     public let group: String
-    /**
-     * The channel's name.
-     */
     public let channel: String
-    /**
-     * The unread count.
-     */
     public let unread: UInt64
-    /**
-     * The number of unread messages that mention the user.
-     */
     public let mentions: UInt64
-    /**
-     * Whether the channel is restricted to its access list.
-     */
     public let isPrivate: Bool
-    /**
-     * Whether the user has pinned the channel.
-     */
     public let isPinned: Bool
-    /**
-     * Whether the user has a saved draft.
-     */
     public let hasDraft: Bool
-    /**
-     * The last message, if there is one.
-     */
     public let last: Last?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The group of the channel.
-         */group: String, 
-        /**
-         * The channel's name.
-         */channel: String, 
-        /**
-         * The unread count.
-         */unread: UInt64, 
-        /**
-         * The number of unread messages that mention the user.
-         */mentions: UInt64, 
-        /**
-         * Whether the channel is restricted to its access list.
-         */isPrivate: Bool, 
-        /**
-         * Whether the user has pinned the channel.
-         */isPinned: Bool, 
-        /**
-         * Whether the user has a saved draft.
-         */hasDraft: Bool, 
-        /**
-         * The last message, if there is one.
-         */last: Last?) {
+    public init(group: String, channel: String, unread: UInt64, mentions: UInt64, isPrivate: Bool, isPinned: Bool, hasDraft: Bool, last: Last?) {
         self.group = group
         self.channel = channel
         self.unread = unread
@@ -5943,56 +4764,17 @@ public func FfiConverterTypeListed_lower(_ value: Listed) -> RustBuffer {
 }
 
 
-/**
- * A registered device, without its secrets.
- */
 public struct ListedDevice: Equatable, Hashable {
-    /**
-     * The device's name.
-     */
     public let name: String
-    /**
-     * The push provider; empty if the device receives no pushes.
-     */
     public let provider: String
-    /**
-     * The last characters of the push token.
-     */
     public let tokenHint: String
-    /**
-     * A BCP 47 language tag; empty if unknown.
-     */
     public let language: String
-    /**
-     * Whether notifications omit the message text.
-     */
     public let hidePreviews: Bool
-    /**
-     * The time of the last registration, to within a day, in Unix milliseconds.
-     */
     public let seenMs: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The device's name.
-         */name: String, 
-        /**
-         * The push provider; empty if the device receives no pushes.
-         */provider: String, 
-        /**
-         * The last characters of the push token.
-         */tokenHint: String, 
-        /**
-         * A BCP 47 language tag; empty if unknown.
-         */language: String, 
-        /**
-         * Whether notifications omit the message text.
-         */hidePreviews: Bool, 
-        /**
-         * The time of the last registration, to within a day, in Unix milliseconds.
-         */seenMs: UInt64) {
+    public init(name: String, provider: String, tokenHint: String, language: String, hidePreviews: Bool, seenMs: UInt64) {
         self.name = name
         self.provider = provider
         self.tokenHint = tokenHint
@@ -6052,9 +4834,6 @@ public func FfiConverterTypeListedDevice_lower(_ value: ListedDevice) -> RustBuf
 }
 
 
-/**
- * A file on this device, which the outbox copies and uploads.
- */
 public struct LocalFile: Equatable, Hashable {
     public let path: String
     public let mediaType: String
@@ -6133,210 +4912,39 @@ public func FfiConverterTypeLocalFile_lower(_ value: LocalFile) -> RustBuffer {
 }
 
 
-/**
- * A log entry: a message, or a change to one.
- */
 public struct LogEntry: Equatable, Hashable {
-    /**
-     * The entry's position.
-     */
     public let place: Place
-    /**
-     * The server timestamp, in Unix milliseconds.
-     */
     public let tsMs: UInt64
-    /**
-     * The entry's kind.
-     */
     public let kind: EntryKind
-    /**
-     * The kind's number on the wire.
-     */
     public let kindNumber: UInt8
-    /**
-     * The sender's idempotency key.
-     */
     public let id: UInt64
-    /**
-     * The sender's name.
-     */
     public let sender: String
-    /**
-     * The body. For a change, the current body of the target message.
-     */
     public let body: Data
-    /**
-     * For a change, the sequence number of the target message; otherwise 0.
-     */
     public let target: UInt64
-    /**
-     * For a message, the last change that it includes. For a change, the target's previous change. 0 if there is none.
-     */
     public let version: UInt64
-    /**
-     * The reason why the content is missing, if it is.
-     */
     public let gone: GoneReason?
-    /**
-     * The application-defined content type; empty for none.
-     */
     public let contentType: String
-    /**
-     * The quoted message.
-     */
     public let quote: Quote?
-    /**
-     * The mentioned members.
-     */
     public let mentions: Mentions
-    /**
-     * The only users besides the sender who can read the message; empty for everyone.
-     */
     public let targets: [String]
-    /**
-     * Whether the message is excluded from unread counts.
-     */
     public let uncounted: Bool
-    /**
-     * Whether the message was sent with low priority.
-     */
     public let lowPriority: Bool
-    /**
-     * For a message, its key-value extensions. For a change to them, the pairs that it set.
-     */
     public let expansion: [String: String]
-    /**
-     * For a change to the extensions, the keys that it removed.
-     */
     public let removedKeys: [String]
-    /**
-     * Whether the message has too many extensions to include; they must be read separately.
-     */
     public let expansionIncomplete: Bool
-    /**
-     * Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
-     */
     public let isSystem: Bool
-    /**
-     * The reactions among `expansion`.
-     */
     public let reactions: [Reaction]
-    /**
-     * The time of the message's last edit, in Unix milliseconds.
-     */
     public let editedMs: UInt64?
-    /**
-     * The message's published reaction counts, in the order of first use.
-     */
     public let reactionCounts: [ReactionCount]
-    /**
-     * Only in a channel view: the reactions to display, which include the user's unpublished changes.
-     */
     public let shownReactions: [ShownReaction]
-    /**
-     * For a reply in a thread: its root.
-     */
     public let threadRoot: Place?
-    /**
-     * For a message with replies: their summary.
-     */
     public let replies: ThreadSummary?
-    /**
-     * For a pinned message: the time of the pin, in Unix milliseconds.
-     */
     public let pinnedMs: UInt64?
-    /**
-     * The message's files.
-     */
     public let attachments: [Attachment]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The entry's position.
-         */place: Place, 
-        /**
-         * The server timestamp, in Unix milliseconds.
-         */tsMs: UInt64, 
-        /**
-         * The entry's kind.
-         */kind: EntryKind, 
-        /**
-         * The kind's number on the wire.
-         */kindNumber: UInt8, 
-        /**
-         * The sender's idempotency key.
-         */id: UInt64, 
-        /**
-         * The sender's name.
-         */sender: String, 
-        /**
-         * The body. For a change, the current body of the target message.
-         */body: Data, 
-        /**
-         * For a change, the sequence number of the target message; otherwise 0.
-         */target: UInt64, 
-        /**
-         * For a message, the last change that it includes. For a change, the target's previous change. 0 if there is none.
-         */version: UInt64, 
-        /**
-         * The reason why the content is missing, if it is.
-         */gone: GoneReason?, 
-        /**
-         * The application-defined content type; empty for none.
-         */contentType: String, 
-        /**
-         * The quoted message.
-         */quote: Quote?, 
-        /**
-         * The mentioned members.
-         */mentions: Mentions, 
-        /**
-         * The only users besides the sender who can read the message; empty for everyone.
-         */targets: [String], 
-        /**
-         * Whether the message is excluded from unread counts.
-         */uncounted: Bool, 
-        /**
-         * Whether the message was sent with low priority.
-         */lowPriority: Bool, 
-        /**
-         * For a message, its key-value extensions. For a change to them, the pairs that it set.
-         */expansion: [String: String], 
-        /**
-         * For a change to the extensions, the keys that it removed.
-         */removedKeys: [String], 
-        /**
-         * Whether the message has too many extensions to include; they must be read separately.
-         */expansionIncomplete: Bool, 
-        /**
-         * Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
-         */isSystem: Bool, 
-        /**
-         * The reactions among `expansion`.
-         */reactions: [Reaction], 
-        /**
-         * The time of the message's last edit, in Unix milliseconds.
-         */editedMs: UInt64? = nil, 
-        /**
-         * The message's published reaction counts, in the order of first use.
-         */reactionCounts: [ReactionCount] = [], 
-        /**
-         * Only in a channel view: the reactions to display, which include the user's unpublished changes.
-         */shownReactions: [ShownReaction] = [], 
-        /**
-         * For a reply in a thread: its root.
-         */threadRoot: Place? = nil, 
-        /**
-         * For a message with replies: their summary.
-         */replies: ThreadSummary? = nil, 
-        /**
-         * For a pinned message: the time of the pin, in Unix milliseconds.
-         */pinnedMs: UInt64? = nil, 
-        /**
-         * The message's files.
-         */attachments: [Attachment] = []) {
+    public init(place: Place, tsMs: UInt64, kind: EntryKind, kindNumber: UInt8, id: UInt64, sender: String, body: Data, target: UInt64, version: UInt64, gone: GoneReason?, contentType: String, quote: Quote?, mentions: Mentions, targets: [String], uncounted: Bool, lowPriority: Bool, expansion: [String: String], removedKeys: [String], expansionIncomplete: Bool, isSystem: Bool, reactions: [Reaction], editedMs: UInt64? = nil, reactionCounts: [ReactionCount] = [], shownReactions: [ShownReaction] = [], threadRoot: Place? = nil, replies: ThreadSummary? = nil, pinnedMs: UInt64? = nil, attachments: [Attachment] = []) {
         self.place = place
         self.tsMs = tsMs
         self.kind = kind
@@ -6462,35 +5070,14 @@ public func FfiConverterTypeLogEntry_lower(_ value: LogEntry) -> RustBuffer {
 }
 
 
-/**
- * A log line. It contains neither tokens nor message texts.
- */
 public struct LogRecord: Equatable, Hashable {
-    /**
-     * The severity.
-     */
     public let level: LogLevel
-    /**
-     * The module that has written it.
-     */
     public let target: String
-    /**
-     * The text, followed by fields as `name=value`.
-     */
     public let message: String
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The severity.
-         */level: LogLevel, 
-        /**
-         * The module that has written it.
-         */target: String, 
-        /**
-         * The text, followed by fields as `name=value`.
-         */message: String) {
+    public init(level: LogLevel, target: String, message: String) {
         self.level = level
         self.target = target
         self.message = message
@@ -6541,28 +5128,13 @@ public func FfiConverterTypeLogRecord_lower(_ value: LogRecord) -> RustBuffer {
 }
 
 
-/**
- * A member of a group.
- */
 public struct Member: Equatable, Hashable {
-    /**
-     * The user's name.
-     */
     public let user: String
-    /**
-     * The user's roles.
-     */
     public let roles: [String]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The user's name.
-         */user: String, 
-        /**
-         * The user's roles.
-         */roles: [String]) {
+    public init(user: String, roles: [String]) {
         self.user = user
         self.roles = roles
     }
@@ -6610,35 +5182,14 @@ public func FfiConverterTypeMember_lower(_ value: Member) -> RustBuffer {
 }
 
 
-/**
- * A page of members.
- */
 public struct MemberPage: Equatable, Hashable {
-    /**
-     * The members. A page may be short, even empty, while `next` is set.
-     */
     public let members: [Member]
-    /**
-     * The cursor of the next page; absent on the last one.
-     */
     public let next: String?
-    /**
-     * The number of members of the whole group.
-     */
     public let count: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The members. A page may be short, even empty, while `next` is set.
-         */members: [Member], 
-        /**
-         * The cursor of the next page; absent on the last one.
-         */next: String?, 
-        /**
-         * The number of members of the whole group.
-         */count: UInt64) {
+    public init(members: [Member], next: String?, count: UInt64) {
         self.members = members
         self.next = next
         self.count = count
@@ -6689,70 +5240,19 @@ public func FfiConverterTypeMemberPage_lower(_ value: MemberPage) -> RustBuffer 
 }
 
 
-/**
- * A message that mentions the user.
- */
 public struct Mention: Equatable, Hashable {
-    /**
-     * The message's channel.
-     */
     public let channel: String
-    /**
-     * The message's position.
-     */
     public let place: Place
-    /**
-     * The time of the message, or of the edit that added the mention, in Unix milliseconds.
-     */
     public let tsMs: UInt64
-    /**
-     * The sender's name.
-     */
     public let sender: String
-    /**
-     * Whether it mentions every member.
-     */
     public let byAll: Bool
-    /**
-     * Whether it mentions one of the user's roles.
-     */
     public let byRole: Bool
-    /**
-     * Whether it mentions one of the user's user groups.
-     */
     public let byUserGroup: Bool
-    /**
-     * Whether it mentions the user by name.
-     */
     public let byName: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The message's channel.
-         */channel: String, 
-        /**
-         * The message's position.
-         */place: Place, 
-        /**
-         * The time of the message, or of the edit that added the mention, in Unix milliseconds.
-         */tsMs: UInt64, 
-        /**
-         * The sender's name.
-         */sender: String, 
-        /**
-         * Whether it mentions every member.
-         */byAll: Bool, 
-        /**
-         * Whether it mentions one of the user's roles.
-         */byRole: Bool, 
-        /**
-         * Whether it mentions one of the user's user groups.
-         */byUserGroup: Bool, 
-        /**
-         * Whether it mentions the user by name.
-         */byName: Bool) {
+    public init(channel: String, place: Place, tsMs: UInt64, sender: String, byAll: Bool, byRole: Bool, byUserGroup: Bool, byName: Bool) {
         self.channel = channel
         self.place = place
         self.tsMs = tsMs
@@ -6818,42 +5318,15 @@ public func FfiConverterTypeMention_lower(_ value: Mention) -> RustBuffer {
 }
 
 
-/**
- * A page of the messages that mention the user.
- */
 public struct MentionPage: Equatable, Hashable {
-    /**
-     * The mentions, newest first.
-     */
     public let mentions: [Mention]
-    /**
-     * The cursor for the next call.
-     */
     public let next: String
-    /**
-     * Whether more mentions may be available now.
-     */
     public let more: Bool
-    /**
-     * The number of shards that did not respond. A later call with `next` returns their mentions.
-     */
     public let missing: UInt32
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The mentions, newest first.
-         */mentions: [Mention], 
-        /**
-         * The cursor for the next call.
-         */next: String, 
-        /**
-         * Whether more mentions may be available now.
-         */more: Bool, 
-        /**
-         * The number of shards that did not respond. A later call with `next` returns their mentions.
-         */missing: UInt32) {
+    public init(mentions: [Mention], next: String, more: Bool, missing: UInt32) {
         self.mentions = mentions
         self.next = next
         self.more = more
@@ -6907,42 +5380,15 @@ public func FfiConverterTypeMentionPage_lower(_ value: MentionPage) -> RustBuffe
 }
 
 
-/**
- * The members that a message mentions.
- */
 public struct Mentions: Equatable, Hashable {
-    /**
-     * Every member.
-     */
     public let all: Bool
-    /**
-     * The holders of these roles.
-     */
     public let roles: [String]
-    /**
-     * The members of these user groups.
-     */
     public let userGroups: [String]
-    /**
-     * Individual users.
-     */
     public let users: [String]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Every member.
-         */all: Bool, 
-        /**
-         * The holders of these roles.
-         */roles: [String], 
-        /**
-         * The members of these user groups.
-         */userGroups: [String], 
-        /**
-         * Individual users.
-         */users: [String]) {
+    public init(all: Bool, roles: [String], userGroups: [String], users: [String]) {
         self.all = all
         self.roles = roles
         self.userGroups = userGroups
@@ -6996,28 +5442,13 @@ public func FfiConverterTypeMentions_lower(_ value: Mentions) -> RustBuffer {
 }
 
 
-/**
- * An event and its ordinal in the stream.
- */
 public struct Next: Equatable, Hashable {
-    /**
-     * The ordinal, starting at 1.
-     */
     public let number: UInt64
-    /**
-     * The entry or gap.
-     */
     public let event: Event
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The ordinal, starting at 1.
-         */number: UInt64, 
-        /**
-         * The entry or gap.
-         */event: Event) {
+    public init(number: UInt64, event: Event) {
         self.number = number
         self.event = event
     }
@@ -7065,70 +5496,19 @@ public func FfiConverterTypeNext_lower(_ value: Next) -> RustBuffer {
 }
 
 
-/**
- * The notification settings that apply in a scope.
- */
 public struct NotificationSettings: Equatable, Hashable {
-    /**
-     * The level at the time of the response, with quiet hours applied.
-     */
     public let current: EffectiveLevel
-    /**
-     * The user's setting for the channel.
-     */
     public let channelSetting: NotifySetting?
-    /**
-     * The user's setting for the group.
-     */
     public let groupSetting: NotifySetting?
-    /**
-     * The user's global level.
-     */
     public let globalSetting: NotifySetting?
-    /**
-     * The channel's default.
-     */
     public let channelDefault: String?
-    /**
-     * The group's default.
-     */
     public let groupDefault: String?
-    /**
-     * The app's default.
-     */
     public let appDefault: String?
-    /**
-     * The user's quiet hours.
-     */
     public let quietHours: QuietHours?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The level at the time of the response, with quiet hours applied.
-         */current: EffectiveLevel, 
-        /**
-         * The user's setting for the channel.
-         */channelSetting: NotifySetting?, 
-        /**
-         * The user's setting for the group.
-         */groupSetting: NotifySetting?, 
-        /**
-         * The user's global level.
-         */globalSetting: NotifySetting?, 
-        /**
-         * The channel's default.
-         */channelDefault: String?, 
-        /**
-         * The group's default.
-         */groupDefault: String?, 
-        /**
-         * The app's default.
-         */appDefault: String?, 
-        /**
-         * The user's quiet hours.
-         */quietHours: QuietHours?) {
+    public init(current: EffectiveLevel, channelSetting: NotifySetting?, groupSetting: NotifySetting?, globalSetting: NotifySetting?, channelDefault: String?, groupDefault: String?, appDefault: String?, quietHours: QuietHours?) {
         self.current = current
         self.channelSetting = channelSetting
         self.groupSetting = groupSetting
@@ -7194,28 +5574,13 @@ public func FfiConverterTypeNotificationSettings_lower(_ value: NotificationSett
 }
 
 
-/**
- * A level that the user has chosen.
- */
 public struct NotifySetting: Equatable, Hashable {
-    /**
-     * The level.
-     */
     public let level: String
-    /**
-     * Its expiry, in Unix milliseconds.
-     */
     public let untilMs: UInt64?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The level.
-         */level: String, 
-        /**
-         * Its expiry, in Unix milliseconds.
-         */untilMs: UInt64?) {
+    public init(level: String, untilMs: UInt64?) {
         self.level = level
         self.untilMs = untilMs
     }
@@ -7263,28 +5628,13 @@ public func FfiConverterTypeNotifySetting_lower(_ value: NotifySetting) -> RustB
 }
 
 
-/**
- * A snapshot of the outbox.
- */
 public struct OutboxView: Equatable, Hashable {
-    /**
-     * Grows with every update.
-     */
     public let version: UInt64
-    /**
-     * The messages, in the order of writing.
-     */
     public let messages: [PendingMessage]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Grows with every update.
-         */version: UInt64, 
-        /**
-         * The messages, in the order of writing.
-         */messages: [PendingMessage]) {
+    public init(version: UInt64, messages: [PendingMessage]) {
         self.version = version
         self.messages = messages
     }
@@ -7332,112 +5682,25 @@ public func FfiConverterTypeOutboxView_lower(_ value: OutboxView) -> RustBuffer 
 }
 
 
-/**
- * A message to send.
- */
 public struct Outgoing: Equatable, Hashable {
-    /**
-     * The body, opaque.
-     */
     public let body: Data
-    /**
-     * The idempotency key; generated if absent.
-     */
     public let id: UInt64?
-    /**
-     * The application-defined content type; empty for none.
-     */
     public let contentType: String
-    /**
-     * The quoted message.
-     */
     public let quote: Quote?
-    /**
-     * The mentioned members.
-     */
     public let mentions: Mentions
-    /**
-     * The only users besides the sender who can read the message; empty for everyone.
-     */
     public let targets: [String]
-    /**
-     * Excludes the message from unread counts.
-     */
     public let uncounted: Bool
-    /**
-     * Under overload, the message is refused before others and then retried.
-     */
     public let lowPriority: Bool
-    /**
-     * The initial key-value extensions.
-     */
     public let expansion: [String: String]
-    /**
-     * Replaces the body in push notifications; empty for none.
-     */
     public let pushText: String
-    /**
-     * Sends no push notification for the message.
-     */
     public let silent: Bool
-    /**
-     * Makes the message a reply in the thread of this root.
-     */
     public let thread: Place?
-    /**
-     * Shows a reply in the channel too, where it counts as unread.
-     */
     public let alsoInChannel: Bool
-    /**
-     * Stored uploads of this user and channel. The body is their caption.
-     */
     public let attachments: [Attachment]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The body, opaque.
-         */body: Data, 
-        /**
-         * The idempotency key; generated if absent.
-         */id: UInt64?, 
-        /**
-         * The application-defined content type; empty for none.
-         */contentType: String, 
-        /**
-         * The quoted message.
-         */quote: Quote?, 
-        /**
-         * The mentioned members.
-         */mentions: Mentions, 
-        /**
-         * The only users besides the sender who can read the message; empty for everyone.
-         */targets: [String], 
-        /**
-         * Excludes the message from unread counts.
-         */uncounted: Bool, 
-        /**
-         * Under overload, the message is refused before others and then retried.
-         */lowPriority: Bool, 
-        /**
-         * The initial key-value extensions.
-         */expansion: [String: String], 
-        /**
-         * Replaces the body in push notifications; empty for none.
-         */pushText: String = "", 
-        /**
-         * Sends no push notification for the message.
-         */silent: Bool = false, 
-        /**
-         * Makes the message a reply in the thread of this root.
-         */thread: Place? = nil, 
-        /**
-         * Shows a reply in the channel too, where it counts as unread.
-         */alsoInChannel: Bool = false, 
-        /**
-         * Stored uploads of this user and channel. The body is their caption.
-         */attachments: [Attachment] = []) {
+    public init(body: Data, id: UInt64?, contentType: String, quote: Quote?, mentions: Mentions, targets: [String], uncounted: Bool, lowPriority: Bool, expansion: [String: String], pushText: String = "", silent: Bool = false, thread: Place? = nil, alsoInChannel: Bool = false, attachments: [Attachment] = []) {
         self.body = body
         self.id = id
         self.contentType = contentType
@@ -7521,35 +5784,14 @@ public func FfiConverterTypeOutgoing_lower(_ value: Outgoing) -> RustBuffer {
 }
 
 
-/**
- * A page of history.
- */
 public struct Page: Equatable, Hashable {
-    /**
-     * The entries, oldest first.
-     */
     public let entries: [Entry]
-    /**
-     * The position of the channel's newest entry.
-     */
     public let head: Place
-    /**
-     * The sequence number of the oldest retained entry.
-     */
     public let oldest: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The entries, oldest first.
-         */entries: [Entry], 
-        /**
-         * The position of the channel's newest entry.
-         */head: Place, 
-        /**
-         * The sequence number of the oldest retained entry.
-         */oldest: UInt64) {
+    public init(entries: [Entry], head: Place, oldest: UInt64) {
         self.entries = entries
         self.head = head
         self.oldest = oldest
@@ -7600,91 +5842,22 @@ public func FfiConverterTypePage_lower(_ value: Page) -> RustBuffer {
 }
 
 
-/**
- * A message in the outbox.
- */
 public struct PendingMessage: Equatable, Hashable {
-    /**
-     * The destination group.
-     */
     public let group: String
-    /**
-     * The destination channel.
-     */
     public let channel: String
-    /**
-     * The idempotency key.
-     */
     public let id: UInt64
-    /**
-     * When the user wrote it, in Unix milliseconds by this device's clock.
-     */
     public let createdMs: UInt64
-    /**
-     * The body.
-     */
     public let body: Data
-    /**
-     * The application-defined content type; empty for none.
-     */
     public let contentType: String
-    /**
-     * The quoted message.
-     */
     public let quote: Quote?
-    /**
-     * For a reply in a thread: its root.
-     */
     public let threadRoot: Place?
-    /**
-     * The message's files, including those that are not uploaded yet.
-     */
     public let attachments: [Attachment]
-    /**
-     * The paths of the outbox's copies, by the id of an attachment or thumbnail.
-     */
     public let localPaths: [UInt64: String]
-    /**
-     * How far it has got.
-     */
     public let status: SendStatus
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The destination group.
-         */group: String, 
-        /**
-         * The destination channel.
-         */channel: String, 
-        /**
-         * The idempotency key.
-         */id: UInt64, 
-        /**
-         * When the user wrote it, in Unix milliseconds by this device's clock.
-         */createdMs: UInt64, 
-        /**
-         * The body.
-         */body: Data, 
-        /**
-         * The application-defined content type; empty for none.
-         */contentType: String, 
-        /**
-         * The quoted message.
-         */quote: Quote?, 
-        /**
-         * For a reply in a thread: its root.
-         */threadRoot: Place?, 
-        /**
-         * The message's files, including those that are not uploaded yet.
-         */attachments: [Attachment], 
-        /**
-         * The paths of the outbox's copies, by the id of an attachment or thumbnail.
-         */localPaths: [UInt64: String], 
-        /**
-         * How far it has got.
-         */status: SendStatus) {
+    public init(group: String, channel: String, id: UInt64, createdMs: UInt64, body: Data, contentType: String, quote: Quote?, threadRoot: Place?, attachments: [Attachment], localPaths: [UInt64: String], status: SendStatus) {
         self.group = group
         self.channel = channel
         self.id = id
@@ -7759,28 +5932,13 @@ public func FfiConverterTypePendingMessage_lower(_ value: PendingMessage) -> Rus
 }
 
 
-/**
- * The position of an entry in a channel's log.
- */
 public struct Place: Equatable, Hashable {
-    /**
-     * The log's epoch, which grows when the log is rebuilt.
-     */
     public let epoch: UInt32
-    /**
-     * The sequence number.
-     */
     public let seq: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The log's epoch, which grows when the log is rebuilt.
-         */epoch: UInt32, 
-        /**
-         * The sequence number.
-         */seq: UInt64) {
+    public init(epoch: UInt32, seq: UInt64) {
         self.epoch = epoch
         self.seq = seq
     }
@@ -7828,56 +5986,17 @@ public func FfiConverterTypePlace_lower(_ value: Place) -> RustBuffer {
 }
 
 
-/**
- * A channel's last message. Only short messages in the top rows have a sender, a content type and a body.
- */
 public struct Preview: Equatable, Hashable {
-    /**
-     * The sequence number.
-     */
     public let seq: UInt64
-    /**
-     * The timestamp, in Unix seconds.
-     */
     public let atS: UInt64
-    /**
-     * Whether it was recalled or deleted.
-     */
     public let isGone: Bool
-    /**
-     * The sender's name.
-     */
     public let sender: String?
-    /**
-     * The application-defined content type.
-     */
     public let contentType: String?
-    /**
-     * The body.
-     */
     public let body: Data?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The sequence number.
-         */seq: UInt64, 
-        /**
-         * The timestamp, in Unix seconds.
-         */atS: UInt64, 
-        /**
-         * Whether it was recalled or deleted.
-         */isGone: Bool, 
-        /**
-         * The sender's name.
-         */sender: String?, 
-        /**
-         * The application-defined content type.
-         */contentType: String?, 
-        /**
-         * The body.
-         */body: Data?) {
+    public init(seq: UInt64, atS: UInt64, isGone: Bool, sender: String?, contentType: String?, body: Data?) {
         self.seq = seq
         self.atS = atS
         self.isGone = isGone
@@ -7937,42 +6056,15 @@ public func FfiConverterTypePreview_lower(_ value: Preview) -> RustBuffer {
 }
 
 
-/**
- * A user's profile. Unset fields are empty.
- */
 public struct Profile: Equatable, Hashable {
-    /**
-     * The user's name.
-     */
     public let user: String
-    /**
-     * The name to display.
-     */
     public let displayName: String
-    /**
-     * The URL of the user's picture.
-     */
     public let avatarUrl: String
-    /**
-     * Application-defined text.
-     */
     public let data: String
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The user's name.
-         */user: String, 
-        /**
-         * The name to display.
-         */displayName: String, 
-        /**
-         * The URL of the user's picture.
-         */avatarUrl: String, 
-        /**
-         * Application-defined text.
-         */data: String) {
+    public init(user: String, displayName: String, avatarUrl: String, data: String) {
         self.user = user
         self.displayName = displayName
         self.avatarUrl = avatarUrl
@@ -8026,49 +6118,16 @@ public func FfiConverterTypeProfile_lower(_ value: Profile) -> RustBuffer {
 }
 
 
-/**
- * A period of the day in which the user's level is lowered.
- */
 public struct QuietHours: Equatable, Hashable {
-    /**
-     * The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
-     */
     public let days: UInt8
-    /**
-     * The first minute of a period, since midnight.
-     */
     public let start: UInt16
-    /**
-     * The first minute after it.
-     */
     public let end: UInt16
-    /**
-     * The IANA name of the time zone.
-     */
     public let zone: String
-    /**
-     * The highest level during a period.
-     */
     public let level: String
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
-         */days: UInt8, 
-        /**
-         * The first minute of a period, since midnight.
-         */start: UInt16, 
-        /**
-         * The first minute after it.
-         */end: UInt16, 
-        /**
-         * The IANA name of the time zone.
-         */zone: String, 
-        /**
-         * The highest level during a period.
-         */level: String) {
+    public init(days: UInt8, start: UInt16, end: UInt16, zone: String, level: String) {
         self.days = days
         self.start = start
         self.end = end
@@ -8125,28 +6184,13 @@ public func FfiConverterTypeQuietHours_lower(_ value: QuietHours) -> RustBuffer 
 }
 
 
-/**
- * A reference to a quoted message.
- */
 public struct Quote: Equatable, Hashable {
-    /**
-     * The original's channel; absent for the channel of the quoting message.
-     */
     public let channel: String?
-    /**
-     * The original's position.
-     */
     public let place: Place
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The original's channel; absent for the channel of the quoting message.
-         */channel: String?, 
-        /**
-         * The original's position.
-         */place: Place) {
+    public init(channel: String?, place: Place) {
         self.channel = channel
         self.place = place
     }
@@ -8194,49 +6238,16 @@ public func FfiConverterTypeQuote_lower(_ value: Quote) -> RustBuffer {
 }
 
 
-/**
- * A rate limit that delays requests, or has refused one.
- */
 public struct RateLimit: Equatable, Hashable {
-    /**
-     * The name of its scope, such as `channel`.
-     */
     public let scope: String
-    /**
-     * The name of its kind, such as `slow_mode`.
-     */
     public let kind: String
-    /**
-     * When it admits the next request, in Unix milliseconds by this device's clock.
-     */
     public let untilMs: UInt64
-    /**
-     * The group of the waiting requests.
-     */
     public let group: String?
-    /**
-     * Their channel.
-     */
     public let channel: String?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The name of its scope, such as `channel`.
-         */scope: String, 
-        /**
-         * The name of its kind, such as `slow_mode`.
-         */kind: String, 
-        /**
-         * When it admits the next request, in Unix milliseconds by this device's clock.
-         */untilMs: UInt64, 
-        /**
-         * The group of the waiting requests.
-         */group: String?, 
-        /**
-         * Their channel.
-         */channel: String?) {
+    public init(scope: String, kind: String, untilMs: UInt64, group: String?, channel: String?) {
         self.scope = scope
         self.kind = kind
         self.untilMs = untilMs
@@ -8293,42 +6304,15 @@ public func FfiConverterTypeRateLimit_lower(_ value: RateLimit) -> RustBuffer {
 }
 
 
-/**
- * One reaction to a message, according to the message's keys.
- */
 public struct Reaction: Equatable, Hashable {
-    /**
-     * The reaction, usually an emoji.
-     */
     public let reaction: String
-    /**
-     * The number of members who have set it.
-     */
     public let count: UInt32
-    /**
-     * Their names, except those of other users that are too long for a key.
-     */
     public let users: [String]
-    /**
-     * Whether this client's user is among them.
-     */
     public let isMine: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The reaction, usually an emoji.
-         */reaction: String, 
-        /**
-         * The number of members who have set it.
-         */count: UInt32, 
-        /**
-         * Their names, except those of other users that are too long for a key.
-         */users: [String], 
-        /**
-         * Whether this client's user is among them.
-         */isMine: Bool) {
+    public init(reaction: String, count: UInt32, users: [String], isMine: Bool) {
         self.reaction = reaction
         self.count = count
         self.users = users
@@ -8382,28 +6366,13 @@ public func FfiConverterTypeReaction_lower(_ value: Reaction) -> RustBuffer {
 }
 
 
-/**
- * A reaction with its published number of reactors.
- */
 public struct ReactionCount: Equatable, Hashable {
-    /**
-     * An emoji, or a name that the app defines.
-     */
     public let reaction: String
-    /**
-     * The number of reactors.
-     */
     public let count: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * An emoji, or a name that the app defines.
-         */reaction: String, 
-        /**
-         * The number of reactors.
-         */count: UInt64) {
+    public init(reaction: String, count: UInt64) {
         self.reaction = reaction
         self.count = count
     }
@@ -8451,28 +6420,13 @@ public func FfiConverterTypeReactionCount_lower(_ value: ReactionCount) -> RustB
 }
 
 
-/**
- * An event and its ordinal in the stream.
- */
 public struct Received: Equatable, Hashable {
-    /**
-     * The ordinal, starting at 1.
-     */
     public let number: UInt64
-    /**
-     * The event.
-     */
     public let event: StreamEvent
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The ordinal, starting at 1.
-         */number: UInt64, 
-        /**
-         * The event.
-         */event: StreamEvent) {
+    public init(number: UInt64, event: StreamEvent) {
         self.number = number
         self.event = event
     }
@@ -8520,62 +6474,25 @@ public func FfiConverterTypeReceived_lower(_ value: Received) -> RustBuffer {
 }
 
 
-/**
- * The registration of this installation.
- */
 public struct Registration: Equatable, Hashable {
-    /**
-     * The push provider; empty if the device receives no pushes.
-     */
     public let provider: String
-    /**
-     * The push token.
-     */
     public let token: String
-    /**
-     * The public key that encrypts pushes; empty if there is none.
-     */
     public let p256dh: Data
-    /**
-     * Its authentication secret.
-     */
     public let auth: Data
-    /**
-     * A BCP 47 language tag; empty if unknown.
-     */
     public let language: String
-    /**
-     * Whether notifications omit the message text.
-     */
     public let hidePreviews: Bool
+    public let threadBadge: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The push provider; empty if the device receives no pushes.
-         */provider: String, 
-        /**
-         * The push token.
-         */token: String, 
-        /**
-         * The public key that encrypts pushes; empty if there is none.
-         */p256dh: Data, 
-        /**
-         * Its authentication secret.
-         */auth: Data, 
-        /**
-         * A BCP 47 language tag; empty if unknown.
-         */language: String, 
-        /**
-         * Whether notifications omit the message text.
-         */hidePreviews: Bool) {
+    public init(provider: String, token: String, p256dh: Data, auth: Data, language: String, hidePreviews: Bool, threadBadge: Bool = false) {
         self.provider = provider
         self.token = token
         self.p256dh = p256dh
         self.auth = auth
         self.language = language
         self.hidePreviews = hidePreviews
+        self.threadBadge = threadBadge
     }
 
     
@@ -8599,7 +6516,8 @@ public struct FfiConverterTypeRegistration: FfiConverterRustBuffer {
                 p256dh: FfiConverterData.read(from: &buf), 
                 auth: FfiConverterData.read(from: &buf), 
                 language: FfiConverterString.read(from: &buf), 
-                hidePreviews: FfiConverterBool.read(from: &buf)
+                hidePreviews: FfiConverterBool.read(from: &buf), 
+                threadBadge: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -8610,6 +6528,7 @@ public struct FfiConverterTypeRegistration: FfiConverterRustBuffer {
         FfiConverterData.write(value.auth, into: &buf)
         FfiConverterString.write(value.language, into: &buf)
         FfiConverterBool.write(value.hidePreviews, into: &buf)
+        FfiConverterBool.write(value.threadBadge, into: &buf)
     }
 }
 
@@ -8629,9 +6548,6 @@ public func FfiConverterTypeRegistration_lower(_ value: Registration) -> RustBuf
 }
 
 
-/**
- * The open report of a message.
- */
 public struct ReportedMessage: Equatable, Hashable {
     public let channel: String
     public let place: Place
@@ -8710,9 +6626,6 @@ public func FfiConverterTypeReportedMessage_lower(_ value: ReportedMessage) -> R
 }
 
 
-/**
- * A message's body at the time of a report.
- */
 public struct ReportedVersion: Equatable, Hashable {
     public let reportedMs: UInt64
     public let body: Data
@@ -8771,35 +6684,14 @@ public func FfiConverterTypeReportedVersion_lower(_ value: ReportedVersion) -> R
 }
 
 
-/**
- * A member's permissions, roles and mute status.
- */
 public struct Rights: Equatable, Hashable {
-    /**
-     * The permissions, by their names in the Server API.
-     */
     public let permissions: [String]
-    /**
-     * The user's roles.
-     */
     public let roles: [String]
-    /**
-     * The end of the user's mute in Unix milliseconds, if the user is muted.
-     */
     public let mutedUntilMs: UInt64?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The permissions, by their names in the Server API.
-         */permissions: [String], 
-        /**
-         * The user's roles.
-         */roles: [String], 
-        /**
-         * The end of the user's mute in Unix milliseconds, if the user is muted.
-         */mutedUntilMs: UInt64?) {
+    public init(permissions: [String], roles: [String], mutedUntilMs: UInt64?) {
         self.permissions = permissions
         self.roles = roles
         self.mutedUntilMs = mutedUntilMs
@@ -8850,28 +6742,13 @@ public func FfiConverterTypeRights_lower(_ value: Rights) -> RustBuffer {
 }
 
 
-/**
- * The changes to a reader's rows.
- */
 public struct RowDiff: Equatable, Hashable {
-    /**
-     * The ordinal, starting at 1.
-     */
     public let number: UInt64
-    /**
-     * Ascending. Apply all of them in this order before drawing.
-     */
     public let splices: [RowSplice]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The ordinal, starting at 1.
-         */number: UInt64, 
-        /**
-         * Ascending. Apply all of them in this order before drawing.
-         */splices: [RowSplice]) {
+    public init(number: UInt64, splices: [RowSplice]) {
         self.number = number
         self.splices = splices
     }
@@ -8919,35 +6796,14 @@ public func FfiConverterTypeRowDiff_lower(_ value: RowDiff) -> RustBuffer {
 }
 
 
-/**
- * The replacement of a range of rows.
- */
 public struct RowSplice: Equatable, Hashable {
-    /**
-     * The start of the range, after the earlier splices of the diff.
-     */
     public let index: UInt32
-    /**
-     * The length of the range.
-     */
     public let removed: UInt32
-    /**
-     * The rows that take its place.
-     */
     public let inserted: [KeyedRow]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The start of the range, after the earlier splices of the diff.
-         */index: UInt32, 
-        /**
-         * The length of the range.
-         */removed: UInt32, 
-        /**
-         * The rows that take its place.
-         */inserted: [KeyedRow]) {
+    public init(index: UInt32, removed: UInt32, inserted: [KeyedRow]) {
         self.index = index
         self.removed = removed
         self.inserted = inserted
@@ -8998,28 +6854,13 @@ public func FfiConverterTypeRowSplice_lower(_ value: RowSplice) -> RustBuffer {
 }
 
 
-/**
- * A message that a search has found.
- */
 public struct SearchHit: Equatable, Hashable {
-    /**
-     * The message's channel.
-     */
     public let channel: String
-    /**
-     * The message in its current state.
-     */
     public let message: LogEntry
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The message's channel.
-         */channel: String, 
-        /**
-         * The message in its current state.
-         */message: LogEntry) {
+    public init(channel: String, message: LogEntry) {
         self.channel = channel
         self.message = message
     }
@@ -9067,9 +6908,6 @@ public func FfiConverterTypeSearchHit_lower(_ value: SearchHit) -> RustBuffer {
 }
 
 
-/**
- * The words and filters of a search.
- */
 public struct SearchQuery: Equatable, Hashable {
     public let text: String
     public let channels: [String]
@@ -9148,28 +6986,13 @@ public func FfiConverterTypeSearchQuery_lower(_ value: SearchQuery) -> RustBuffe
 }
 
 
-/**
- * A snapshot of a channel view. [`ChatView`] supersedes it.
- */
 public struct Shown: Equatable, Hashable {
-    /**
-     * Grows with every update.
-     */
     public let version: UInt64
-    /**
-     * The rows, oldest first.
-     */
     public let rows: [Row]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Grows with every update.
-         */version: UInt64, 
-        /**
-         * The rows, oldest first.
-         */rows: [Row]) {
+    public init(version: UInt64, rows: [Row]) {
         self.version = version
         self.rows = rows
     }
@@ -9217,35 +7040,14 @@ public func FfiConverterTypeShown_lower(_ value: Shown) -> RustBuffer {
 }
 
 
-/**
- * The message of a shown notification.
- */
 public struct ShownMessage: Equatable, Hashable {
-    /**
-     * The message's group.
-     */
     public let group: String
-    /**
-     * Its channel.
-     */
     public let channel: String
-    /**
-     * Its position.
-     */
     public let place: Place
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The message's group.
-         */group: String, 
-        /**
-         * Its channel.
-         */channel: String, 
-        /**
-         * Its position.
-         */place: Place) {
+    public init(group: String, channel: String, place: Place) {
         self.group = group
         self.channel = channel
         self.place = place
@@ -9296,35 +7098,14 @@ public func FfiConverterTypeShownMessage_lower(_ value: ShownMessage) -> RustBuf
 }
 
 
-/**
- * A reaction as a channel view displays it.
- */
 public struct ShownReaction: Equatable, Hashable {
-    /**
-     * An emoji, or a name that the app defines.
-     */
     public let reaction: String
-    /**
-     * The number of reactors.
-     */
     public let count: UInt64
-    /**
-     * Whether this client's user is among them.
-     */
     public let isOwn: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * An emoji, or a name that the app defines.
-         */reaction: String, 
-        /**
-         * The number of reactors.
-         */count: UInt64, 
-        /**
-         * Whether this client's user is among them.
-         */isOwn: Bool) {
+    public init(reaction: String, count: UInt64, isOwn: Bool) {
         self.reaction = reaction
         self.count = count
         self.isOwn = isOwn
@@ -9375,63 +7156,18 @@ public func FfiConverterTypeShownReaction_lower(_ value: ShownReaction) -> RustB
 }
 
 
-/**
- * An ephemeral event from another member.
- */
 public struct Signal: Equatable, Hashable {
-    /**
-     * The group that it was sent to.
-     */
     public let group: String
-    /**
-     * The channel; absent for the whole group.
-     */
     public let channel: String?
-    /**
-     * The sender's name.
-     */
     public let sender: String
-    /**
-     * When the cluster accepted it, in Unix milliseconds.
-     */
     public let sentMs: UInt64
-    /**
-     * The application-defined content type.
-     */
     public let contentType: String
-    /**
-     * The body, opaque.
-     */
     public let body: Data
-    /**
-     * Whether it is a typing indicator.
-     */
     public let isTyping: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The group that it was sent to.
-         */group: String, 
-        /**
-         * The channel; absent for the whole group.
-         */channel: String?, 
-        /**
-         * The sender's name.
-         */sender: String, 
-        /**
-         * When the cluster accepted it, in Unix milliseconds.
-         */sentMs: UInt64, 
-        /**
-         * The application-defined content type.
-         */contentType: String, 
-        /**
-         * The body, opaque.
-         */body: Data, 
-        /**
-         * Whether it is a typing indicator.
-         */isTyping: Bool) {
+    public init(group: String, channel: String?, sender: String, sentMs: UInt64, contentType: String, body: Data, isTyping: Bool) {
         self.group = group
         self.channel = channel
         self.sender = sender
@@ -9494,42 +7230,15 @@ public func FfiConverterTypeSignal_lower(_ value: Signal) -> RustBuffer {
 }
 
 
-/**
- * Describes entries that an edge has skipped.
- */
 public struct Skip: Equatable, Hashable {
-    /**
-     * The reason.
-     */
     public let reason: SkipReason
-    /**
-     * The number of messages among them; an upper bound with `revalidate`.
-     */
     public let messages: UInt32
-    /**
-     * The earlier messages that they have changed.
-     */
     public let changed: [UInt64]
-    /**
-     * Whether any earlier message may have changed.
-     */
     public let revalidate: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The reason.
-         */reason: SkipReason, 
-        /**
-         * The number of messages among them; an upper bound with `revalidate`.
-         */messages: UInt32, 
-        /**
-         * The earlier messages that they have changed.
-         */changed: [UInt64], 
-        /**
-         * Whether any earlier message may have changed.
-         */revalidate: Bool) {
+    public init(reason: SkipReason, messages: UInt32, changed: [UInt64], revalidate: Bool) {
         self.reason = reason
         self.messages = messages
         self.changed = changed
@@ -9583,56 +7292,17 @@ public func FfiConverterTypeSkip_lower(_ value: Skip) -> RustBuffer {
 }
 
 
-/**
- * The options of a client that [`Config`] lacks.
- */
 public struct StartOptions: Equatable, Hashable {
-    /**
-     * Starts suspended, as after `Command::Background`.
-     */
     public let inBackground: Bool
-    /**
-     * The CA certificates in PEM, or one in DER, in place of the file in the configuration.
-     */
     public let ca: Data?
-    /**
-     * The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
-     */
     public let systemRoots: [Data]?
-    /**
-     * An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
-     */
     public let proxy: String?
-    /**
-     * Only reads the store, which must exist, and does not send its outbox.
-     */
     public let readOnly: Bool
-    /**
-     * The token source always returns the same token, so its expiry closes the client.
-     */
     public let hasFixedToken: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * Starts suspended, as after `Command::Background`.
-         */inBackground: Bool = false, 
-        /**
-         * The CA certificates in PEM, or one in DER, in place of the file in the configuration.
-         */ca: Data? = nil, 
-        /**
-         * The system's CAs in DER, where only the language can read them. They are trusted if there is no other CA.
-         */systemRoots: [Data]? = nil, 
-        /**
-         * An HTTP proxy for `wss://` URLs, as `http://[USER:PASSWORD@]HOST[:PORT]`.
-         */proxy: String? = nil, 
-        /**
-         * Only reads the store, which must exist, and does not send its outbox.
-         */readOnly: Bool = false, 
-        /**
-         * The token source always returns the same token, so its expiry closes the client.
-         */hasFixedToken: Bool = false) {
+    public init(inBackground: Bool = false, ca: Data? = nil, systemRoots: [Data]? = nil, proxy: String? = nil, readOnly: Bool = false, hasFixedToken: Bool = false) {
         self.inBackground = inBackground
         self.ca = ca
         self.systemRoots = systemRoots
@@ -9692,35 +7362,14 @@ public func FfiConverterTypeStartOptions_lower(_ value: StartOptions) -> RustBuf
 }
 
 
-/**
- * The published summary of a message's replies.
- */
 public struct ThreadSummary: Equatable, Hashable {
-    /**
-     * The number of replies, without recalled and deleted ones.
-     */
     public let count: UInt64
-    /**
-     * The sequence number of the last reply.
-     */
     public let last: UInt64
-    /**
-     * The time of the last reply, in Unix milliseconds.
-     */
     public let lastMs: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The number of replies, without recalled and deleted ones.
-         */count: UInt64, 
-        /**
-         * The sequence number of the last reply.
-         */last: UInt64, 
-        /**
-         * The time of the last reply, in Unix milliseconds.
-         */lastMs: UInt64) {
+    public init(count: UInt64, last: UInt64, lastMs: UInt64) {
         self.count = count
         self.last = last
         self.lastMs = lastMs
@@ -9771,28 +7420,13 @@ public func FfiConverterTypeThreadSummary_lower(_ value: ThreadSummary) -> RustB
 }
 
 
-/**
- * The unread count of a channel.
- */
 public struct Unread: Equatable, Hashable {
-    /**
-     * The channel's name.
-     */
     public let channel: String
-    /**
-     * The number of unread messages.
-     */
     public let unread: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * The channel's name.
-         */channel: String, 
-        /**
-         * The number of unread messages.
-         */unread: UInt64) {
+    public init(channel: String, unread: UInt64) {
         self.channel = channel
         self.unread = unread
     }
@@ -9840,42 +7474,15 @@ public func FfiConverterTypeUnread_lower(_ value: Unread) -> RustBuffer {
 }
 
 
-/**
- * The request of an [`Upload`].
- */
 public struct UploadRequest: Equatable, Hashable {
-    /**
-     * A presigned URL.
-     */
     public let url: String
-    /**
-     * The headers to send, besides `size` as `Content-Length`.
-     */
     public let headers: [String: String]
-    /**
-     * The file to send.
-     */
     public let path: String
-    /**
-     * Its size in bytes.
-     */
     public let size: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
-    public init(
-        /**
-         * A presigned URL.
-         */url: String, 
-        /**
-         * The headers to send, besides `size` as `Content-Length`.
-         */headers: [String: String], 
-        /**
-         * The file to send.
-         */path: String, 
-        /**
-         * Its size in bytes.
-         */size: UInt64) {
+    public init(url: String, headers: [String: String], path: String, size: UInt64) {
         self.url = url
         self.headers = headers
         self.path = path
@@ -9928,11 +7535,94 @@ public func FfiConverterTypeUploadRequest_lower(_ value: UploadRequest) -> RustB
     return FfiConverterTypeUploadRequest.lower(value)
 }
 
+
+public struct UserThread: Equatable, Hashable {
+    public let group: String
+    public let channel: String
+    public let root: Place
+    public let following: Bool
+    public let lastReply: UInt64
+    public let lastReplyMs: UInt64
+    public let firstUnread: UInt64?
+    public let unread: UInt64
+    public let mentions: UInt64
+    public let badge: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(group: String, channel: String, root: Place, following: Bool, lastReply: UInt64, lastReplyMs: UInt64, firstUnread: UInt64?, unread: UInt64, mentions: UInt64, badge: UInt64) {
+        self.group = group
+        self.channel = channel
+        self.root = root
+        self.following = following
+        self.lastReply = lastReply
+        self.lastReplyMs = lastReplyMs
+        self.firstUnread = firstUnread
+        self.unread = unread
+        self.mentions = mentions
+        self.badge = badge
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension UserThread: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeUserThread: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> UserThread {
+        return
+            try UserThread(
+                group: FfiConverterString.read(from: &buf), 
+                channel: FfiConverterString.read(from: &buf), 
+                root: FfiConverterTypePlace.read(from: &buf), 
+                following: FfiConverterBool.read(from: &buf), 
+                lastReply: FfiConverterUInt64.read(from: &buf), 
+                lastReplyMs: FfiConverterUInt64.read(from: &buf), 
+                firstUnread: FfiConverterOptionUInt64.read(from: &buf), 
+                unread: FfiConverterUInt64.read(from: &buf), 
+                mentions: FfiConverterUInt64.read(from: &buf), 
+                badge: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: UserThread, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.group, into: &buf)
+        FfiConverterString.write(value.channel, into: &buf)
+        FfiConverterTypePlace.write(value.root, into: &buf)
+        FfiConverterBool.write(value.following, into: &buf)
+        FfiConverterUInt64.write(value.lastReply, into: &buf)
+        FfiConverterUInt64.write(value.lastReplyMs, into: &buf)
+        FfiConverterOptionUInt64.write(value.firstUnread, into: &buf)
+        FfiConverterUInt64.write(value.unread, into: &buf)
+        FfiConverterUInt64.write(value.mentions, into: &buf)
+        FfiConverterUInt64.write(value.badge, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUserThread_lift(_ buf: RustBuffer) throws -> UserThread {
+    return try FfiConverterTypeUserThread.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUserThread_lower(_ value: UserThread) -> RustBuffer {
+    return FfiConverterTypeUserThread.lower(value)
+}
+
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A point in a channel's log.
- */
 
 public enum Anchor: Equatable, Hashable {
     
@@ -10006,39 +7696,18 @@ public func FfiConverterTypeAnchor_lower(_ value: Anchor) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The response to a request.
- */
 
 public enum Answer: Equatable, Hashable {
     
-    /**
-     * Success, without a result.
-     */
     case done
-    /**
-     * The ack of a message or a change.
-     */
     case stored(ack: Ack
     )
-    /**
-     * A page of history.
-     */
     case read(page: Page
     )
-    /**
-     * The saved draft; empty if there is none.
-     */
     case draft(body: Data
     )
-    /**
-     * A page of names in ascending order, and whether another page follows.
-     */
     case names(names: [String], more: Bool
     )
-    /**
-     * A page of unread counts by channel, and whether another page follows.
-     */
     case counts(channels: [Unread], more: Bool
     )
 
@@ -10139,27 +7808,12 @@ public func FfiConverterTypeAnswer_lower(_ value: Answer) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The result of cancelling a pending message.
- */
 
 public enum CancelOutcome: Equatable, Hashable {
     
-    /**
-     * The message will never be stored.
-     */
     case cancelled
-    /**
-     * It was too late: the message is stored.
-     */
     case stored
-    /**
-     * There are no further attempts, but an earlier one may have arrived.
-     */
     case mayBeStored
-    /**
-     * The outbox has no such message.
-     */
     case notFound
 
 
@@ -10235,9 +7889,6 @@ public func FfiConverterTypeCancelOutcome_lower(_ value: CancelOutcome) -> RustB
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
- */
 
 public enum ChannelCommand: Equatable, Hashable {
     
@@ -10553,21 +8204,11 @@ public func FfiConverterTypeChannelCommand_lower(_ value: ChannelCommand) -> Rus
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A row of a channel view.
- */
 
 public enum ChatRow: Equatable, Hashable {
     
-    /**
-     * A message in its current state.
-     */
     case loaded(entry: LogEntry
     )
-    /**
-     * The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
-     * The edge has `skipped` about this many of them.
-     */
     case gap(after: UInt64, before: UInt64, skipped: UInt64
     )
 
@@ -10638,9 +8279,6 @@ public func FfiConverterTypeChatRow_lower(_ value: ChatRow) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A request to the cluster.
- */
 
 public enum Command: Equatable, Hashable {
     
@@ -10695,6 +8333,8 @@ public enum Command: Equatable, Hashable {
     )
     case clearStore
     case eraseStore
+    case nextThreads(version: UInt64
+    )
 
 
 
@@ -10797,6 +8437,9 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         case 30: return .clearStore
         
         case 31: return .eraseStore
+        
+        case 32: return .nextThreads(version: try FfiConverterUInt64.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -10961,6 +8604,11 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         case .eraseStore:
             writeInt(&buf, Int32(31))
         
+        
+        case let .nextThreads(version):
+            writeInt(&buf, Int32(32))
+            FfiConverterUInt64.write(version, into: &buf)
+            
         }
     }
 }
@@ -10983,39 +8631,15 @@ public func FfiConverterTypeCommand_lower(_ value: Command) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The kind of a log entry.
- */
 
 public enum EntryKind: Equatable, Hashable {
     
-    /**
-     * A message.
-     */
     case message
-    /**
-     * An edit of a message.
-     */
     case modify
-    /**
-     * A recall of a message.
-     */
     case recall
-    /**
-     * A deletion of a message.
-     */
     case delete
-    /**
-     * A change to a message's key-value extensions.
-     */
     case expand
-    /**
-     * A notice that a quoted message of another channel has changed.
-     */
     case quoted
-    /**
-     * A kind that this version does not know.
-     */
     case other
 
 
@@ -11109,33 +8733,12 @@ public func FfiConverterTypeEntryKind_lower(_ value: EntryKind) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * An event of a subscription: an entry or a gap.
- */
 
 public enum Event: Equatable, Hashable {
     
-    /**
-     * The next entry.
-     */
-    case delivery(
-        /**
-         * The entry.
-         */entry: Entry
+    case delivery(entry: Entry
     )
-    /**
-     * The stream skips a range. History has its entries, unless retention has removed them.
-     */
-    case missing(
-        /**
-         * The last position before the gap.
-         */after: Place, 
-        /**
-         * The last position of the gap.
-         */upTo: Place, 
-        /**
-         * Whether retention has removed the entries permanently.
-         */forGood: Bool
+    case missing(after: Place, upTo: Place, forGood: Bool
     )
 
 
@@ -11204,48 +8807,15 @@ public func FfiConverterTypeEvent_lower(_ value: Event) -> RustBuffer {
 
 
 
-/**
- * The error of every exported operation.
- */
 public enum Failure: Swift.Error, Equatable, Hashable, Foundation.LocalizedError {
 
     
     
-    /**
-     * A request has failed, after all retries.
-     */
-    case Refused(
-        /**
-         * The name of the error code; always present.
-         */code: String?, 
-        /**
-         * Whether a retry may succeed later.
-         */isTemporary: Bool, 
-        /**
-         * Whether the request may have taken effect anyway.
-         */outcomeUnknown: Bool, 
-        /**
-         * A human-readable description.
-         */detail: String
+    case Refused(code: String?, isTemporary: Bool, outcomeUnknown: Bool, detail: String
     )
-    /**
-     * The session was refused or is closed.
-     */
-    case Closed(
-        /**
-         * The name of the error code; always present.
-         */code: String?, 
-        /**
-         * A human-readable description.
-         */detail: String
+    case Closed(code: String?, detail: String
     )
-    /**
-     * An invalid configuration, or a local failure.
-     */
-    case Wrong(
-        /**
-         * A human-readable description.
-         */detail: String
+    case Wrong(detail: String
     )
 
     
@@ -11340,35 +8910,14 @@ public func FfiConverterTypeFailure_lower(_ value: Failure) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The reason why a message has no content.
- */
 
 public enum GoneReason: Equatable, Hashable {
     
-    /**
-     * It was recalled.
-     */
     case recalled
-    /**
-     * It was deleted for everyone.
-     */
     case deleted
-    /**
-     * It is targeted at other users.
-     */
     case targeted
-    /**
-     * Retention has removed it.
-     */
     case retention
-    /**
-     * The user has no access to its channel.
-     */
     case noPermission
-    /**
-     * A reason that this version does not know.
-     */
     case other
 
 
@@ -11456,9 +9005,6 @@ public func FfiConverterTypeGoneReason_lower(_ value: GoneReason) -> RustBuffer 
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A command for a group. The reply is `Done` unless another is named.
- */
 
 public enum GroupCommand: Equatable, Hashable {
     
@@ -11721,27 +9267,12 @@ public func FfiConverterTypeGroupCommand_lower(_ value: GroupCommand) -> RustBuf
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The severity of a log record.
- */
 
 public enum LogLevel: Equatable, Hashable {
     
-    /**
-     * A failure that may have lost local data.
-     */
     case error
-    /**
-     * A failure that the client works around.
-     */
     case warning
-    /**
-     * A change of the connection.
-     */
     case info
-    /**
-     * A detail for troubleshooting.
-     */
     case debug
 
 
@@ -11817,9 +9348,6 @@ public func FfiConverterTypeLogLevel_lower(_ value: LogLevel) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A command for a message. The reply is `Stored` unless another is named.
- */
 
 public enum MessageCommand: Equatable, Hashable {
     
@@ -11850,6 +9378,8 @@ public enum MessageCommand: Equatable, Hashable {
     case readThread(anchor: UInt64, after: Bool, limit: UInt32
     )
     case readFiles(reported: Bool
+    )
+    case updateThread(follow: Bool?, read: UInt64
     )
 
 
@@ -11915,6 +9445,9 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         )
         
         case 17: return .readFiles(reported: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 18: return .updateThread(follow: try FfiConverterOptionBool.read(from: &buf), read: try FfiConverterUInt64.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -12009,6 +9542,12 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(17))
             FfiConverterBool.write(reported, into: &buf)
             
+        
+        case let .updateThread(follow,read):
+            writeInt(&buf, Int32(18))
+            FfiConverterOptionBool.write(follow, into: &buf)
+            FfiConverterUInt64.write(read, into: &buf)
+            
         }
     }
 }
@@ -12030,20 +9569,11 @@ public func FfiConverterTypeMessageCommand_lower(_ value: MessageCommand) -> Rus
 
 
 
-/**
- * The token source has failed; the client retries.
- */
 public enum NoToken: Swift.Error, Equatable, Hashable, Foundation.LocalizedError {
 
     
     
-    /**
-     * The reason for the failure.
-     */
-    case Because(
-        /**
-         * A human-readable description.
-         */detail: String
+    case Because(detail: String
     )
 
     
@@ -12114,29 +9644,14 @@ public func FfiConverterTypeNoToken_lower(_ value: NoToken) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A command for the notification settings of a scope. The reply is `Done` unless another is named.
- */
 
 public enum NotifyCommand: Equatable, Hashable {
     
-    /**
-     * Reads the settings. Reply: `FoundNotifications`.
-     */
     case read
-    /**
-     * Sets the user's level, optionally until a time by the cluster's clock; without a level, removes it.
-     */
     case setLevel(level: String?, untilMs: UInt64?
     )
-    /**
-     * Sets the user's level for a time.
-     */
     case setLevelFor(level: String, durationMs: UInt64
     )
-    /**
-     * Sets the default of a group or channel; without a level, removes it.
-     */
     case setDefault(level: String?
     )
 
@@ -12221,23 +9736,11 @@ public func FfiConverterTypeNotifyCommand_lower(_ value: NotifyCommand) -> RustB
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * Whether a user has an open session.
- */
 
 public enum OnlineState: Equatable, Hashable {
     
-    /**
-     * The user has one.
-     */
     case online
-    /**
-     * The user has none.
-     */
     case offline
-    /**
-     * The user is not a member, or the cluster cannot determine the state.
-     */
     case unknown
 
 
@@ -12307,9 +9810,6 @@ public func FfiConverterTypeOnlineState_lower(_ value: OnlineState) -> RustBuffe
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The result of a command.
- */
 
 public enum Reply: Equatable, Hashable {
     
@@ -12387,6 +9887,8 @@ public enum Reply: Equatable, Hashable {
     case retried(found: Bool
     )
     case cancelled(outcome: CancelOutcome
+    )
+    case foundThreads(version: UInt64, threads: [UserThread]
     )
 
 
@@ -12520,6 +10022,9 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 38: return .cancelled(outcome: try FfiConverterTypeCancelOutcome.read(from: &buf)
+        )
+        
+        case 39: return .foundThreads(version: try FfiConverterUInt64.read(from: &buf), threads: try FfiConverterSequenceTypeUserThread.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -12731,6 +10236,12 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(38))
             FfiConverterTypeCancelOutcome.write(outcome, into: &buf)
             
+        
+        case let .foundThreads(version,threads):
+            writeInt(&buf, Int32(39))
+            FfiConverterUInt64.write(version, into: &buf)
+            FfiConverterSequenceTypeUserThread.write(threads, into: &buf)
+            
         }
     }
 }
@@ -12753,100 +10264,43 @@ public func FfiConverterTypeReply_lower(_ value: Reply) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A request to the cluster. [`Command`] supersedes it.
- */
 
 public enum Request: Equatable, Hashable {
     
-    /**
-     * Creates a group. Idempotent for the creator.
-     */
     case createGroup(group: String
     )
-    /**
-     * Creates a channel in a group.
-     */
     case createChannel(group: String, channel: String
     )
-    /**
-     * Joins a group.
-     */
     case join(group: String
     )
-    /**
-     * Leaves a group.
-     */
     case leave(group: String
     )
-    /**
-     * Sends a message. `id` is the idempotency key.
-     */
     case send(group: String, channel: String, body: Data, id: UInt64?
     )
-    /**
-     * Edits a message's body.
-     */
     case modify(group: String, channel: String, target: Place, body: Data
     )
-    /**
-     * Recalls a message.
-     */
     case recall(group: String, channel: String, target: Place
     )
-    /**
-     * Deletes another member's message for everyone.
-     */
     case delete(group: String, channel: String, target: Place
     )
-    /**
-     * Sets and removes key-value extensions of a message.
-     */
     case expand(group: String, channel: String, target: Place, set: [String: String], remove: [String]
     )
-    /**
-     * Reads a page before or after `anchor` (exclusive). Before 0 returns the newest entries.
-     */
     case history(group: String, channel: String, anchor: UInt64, after: Bool, limit: UInt32
     )
-    /**
-     * Lists the user's groups, starting after the given name.
-     */
     case groups(after: String?
     )
-    /**
-     * Lists the channels of a group that the user can access, starting after the given name.
-     */
     case channels(group: String, after: String?
     )
-    /**
-     * Reads a group's unread counts by channel, starting after the given name.
-     */
     case unread(group: String, after: String?
     )
-    /**
-     * Pins a channel to the top of the list, or unpins it.
-     */
     case pin(group: String, channel: String, pinned: Bool
     )
-    /**
-     * Saves a draft for all devices; an empty body deletes it.
-     */
     case keepDraft(group: String, channel: String, body: Data
     )
-    /**
-     * Reads the saved draft.
-     */
     case readDraft(group: String, channel: String
     )
-    /**
-     * Removes a user from a group.
-     */
     case kick(group: String, user: String
     )
-    /**
-     * Mutes a user for a number of seconds; 0 unmutes.
-     */
     case mute(group: String, user: String, seconds: UInt64
     )
 
@@ -13072,30 +10526,12 @@ public func FfiConverterTypeRequest_lower(_ value: Request) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * A row of [`Shown`].
- */
 
 public enum Row: Equatable, Hashable {
     
-    /**
-     * A message in its current state.
-     */
-    case message(
-        /**
-         * The message.
-         */entry: Entry
+    case message(entry: Entry
     )
-    /**
-     * A gap that may contain messages; [`Chat::load`] fills it.
-     */
-    case notLoaded(
-        /**
-         * The sequence number before the gap; 0 at the start of the log.
-         */after: UInt64, 
-        /**
-         * The sequence number after the gap.
-         */before: UInt64
+    case notLoaded(after: UInt64, before: UInt64
     )
 
 
@@ -13164,26 +10600,13 @@ public func FfiConverterTypeRow_lower(_ value: Row) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The content of a [`KeyedRow`].
- */
 
 public enum RowContent: Equatable, Hashable {
     
-    /**
-     * A stored message in its current state.
-     */
     case message(entry: LogEntry
     )
-    /**
-     * The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
-     * The edge has `skipped` about this many of them.
-     */
     case gap(after: UInt64, before: UInt64, skipped: UInt64
     )
-    /**
-     * A message of the user that is on its way, or has failed.
-     */
     case pending(message: PendingMessage
     )
 
@@ -13262,28 +10685,13 @@ public func FfiConverterTypeRowContent_lower(_ value: RowContent) -> RustBuffer 
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The progress of a [`PendingMessage`].
- */
 
 public enum SendStatus: Equatable, Hashable {
     
-    /**
-     * It waits for a connection, or for an earlier message.
-     */
     case waiting
-    /**
-     * Its files are being uploaded. The numbers are bytes.
-     */
     case uploading(sent: UInt64, total: UInt64
     )
-    /**
-     * It waits for its ack.
-     */
     case sending
-    /**
-     * It stays until it is retried or cancelled. The fields are those of a refusal.
-     */
     case failed(code: String, isTemporary: Bool, outcomeUnknown: Bool, detail: String
     )
 
@@ -13368,34 +10776,13 @@ public func FfiConverterTypeSendStatus_lower(_ value: SendStatus) -> RustBuffer 
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The connection state of a client.
- */
 
 public enum SessionState: Equatable, Hashable {
     
-    /**
-     * Requests are queued: there is no session, or the cluster is unreachable. The client keeps retrying.
-     */
-    case waiting(
-        /**
-         * The last error, human-readable; absent until an attempt has failed.
-         */why: String?
+    case waiting(why: String?
     )
-    /**
-     * The session is open and healthy.
-     */
     case `open`
-    /**
-     * The client is closed permanently.
-     */
-    case closed(
-        /**
-         * The name of the error code; absent if the application has closed the client.
-         */code: String?, 
-        /**
-         * A human-readable description.
-         */why: String
+    case closed(code: String?, why: String
     )
 
 
@@ -13470,27 +10857,12 @@ public func FfiConverterTypeSessionState_lower(_ value: SessionState) -> RustBuf
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The reason why an edge has skipped entries.
- */
 
 public enum SkipReason: Equatable, Hashable {
     
-    /**
-     * The channel is over its allowed rate.
-     */
     case busy
-    /**
-     * This client has fallen too far behind.
-     */
     case slow
-    /**
-     * The edge is overloaded.
-     */
     case overload
-    /**
-     * A reason that this build does not know.
-     */
     case other
 
 
@@ -13566,31 +10938,13 @@ public func FfiConverterTypeSkipReason_lower(_ value: SkipReason) -> RustBuffer 
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The starting point of a subscription.
- */
 
 public enum Start: Equatable, Hashable {
     
-    /**
-     * New entries only.
-     */
     case head
-    /**
-     * The beginning of the log.
-     */
     case first
-    /**
-     * After a previously saved position.
-     */
-    case after(
-        /**
-         * The last position that is not delivered.
-         */place: Place
+    case after(place: Place
     )
-    /**
-     * After the position that an earlier run has consumed, if there is a store.
-     */
     case stored
 
 
@@ -13668,55 +11022,24 @@ public func FfiConverterTypeStart_lower(_ value: Start) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * An event of [`Entries`](crate::Entries) or [`Notices`](crate::Notices).
- */
 
 public enum StreamEvent: Equatable, Hashable {
     
-    /**
-     * A subscription's next entry.
-     */
     case delivered(entry: LogEntry
     )
-    /**
-     * A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
-     * `skip` is set if the edge has skipped them.
-     */
     case skipped(after: Place, upTo: Place, forGood: Bool, skip: Skip?
     )
-    /**
-     * A received signal.
-     */
     case signalled(signal: Signal
     )
-    /**
-     * The profiles of these users and groups, or `all` profiles, may have changed.
-     */
     case profilesChanged(users: [String], groups: [String], all: Bool
     )
-    /**
-     * The first event of an inbox: the cluster has accepted its start.
-     */
     case inboxOpened
-    /**
-     * The next entry of a channel in an inbox.
-     */
     case inboxEntry(group: String, channel: String, entry: LogEntry
     )
-    /**
-     * A checkpoint that covers exactly an inbox's events so far.
-     */
     case inboxCursor(cursor: String
     )
-    /**
-     * A channel delivers nothing after `place` to the inbox: its group is `uncapped`, or the user has lost access.
-     */
     case inboxEnded(group: String, channel: String, uncapped: Bool, place: Place
     )
-    /**
-     * A range of a channel in an inbox can no longer be read.
-     */
     case inboxGone(group: String, channel: String, after: Place, upTo: Place
     )
 
@@ -13852,19 +11175,10 @@ public func FfiConverterTypeStreamEvent_lower(_ value: StreamEvent) -> RustBuffe
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The protocol of a connection to an edge.
- */
 
 public enum Transport: Equatable, Hashable {
     
-    /**
-     * QUIC, over UDP.
-     */
     case quic
-    /**
-     * WebSocket, over TCP: the fallback for networks that block UDP.
-     */
     case webSocket
 
 
@@ -13928,25 +11242,13 @@ public func FfiConverterTypeTransport_lower(_ value: Transport) -> RustBuffer {
 
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
-/**
- * The messages that a [`Chat`] shows.
- */
 
 public enum ViewKind: Equatable, Hashable {
     
-    /**
-     * The channel's messages. `hide_replies` omits the replies that are only in their threads.
-     */
     case messages(allowSkip: Bool, hideReplies: Bool
     )
-    /**
-     * A root and its replies.
-     */
     case replies(root: Place
     )
-    /**
-     * The pinned messages, latest pin first.
-     */
     case pins
 
 
@@ -15493,6 +12795,31 @@ fileprivate struct FfiConverterSequenceTypeUnread: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeUserThread: FfiConverterRustBuffer {
+    typealias SwiftType = [UserThread]
+
+    public static func write(_ value: [UserThread], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeUserThread.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [UserThread] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [UserThread]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeUserThread.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeChatRow: FfiConverterRustBuffer {
     typealias SwiftType = [ChatRow]
 
@@ -15716,37 +13043,24 @@ fileprivate func uniffiFutureContinuationCallback(handle: UInt64, pollResult: In
         print("uniffiFutureContinuationCallback invalid handle")
     }
 }
-/**
- * Pauses the library's threads at a point where they hold no process-wide lock, such as SQLite's, which the child
- * could never release.
- */
 public func pauseForFork() -> Paused  {
     return try!  FfiConverterTypePaused_lift(try! rustCall() {
     uniffi_throng_ffi_fn_func_pause_for_fork($0
     )
 })
 }
-/**
- * Blocks until there is a log record, and returns the oldest.
- */
 public func nextLog() -> LogRecord  {
     return try!  FfiConverterTypeLogRecord_lift(try! rustCall() {
     uniffi_throng_ffi_fn_func_next_log($0
     )
 })
 }
-/**
- * Sets the most verbose level that this process logs; nothing turns logging off.
- */
 public func setLogLevel(level: LogLevel?)  {try! rustCall() {
     uniffi_throng_ffi_fn_func_set_log_level(
         FfiConverterOptionTypeLogLevel.lower(level),$0
     )
 }
 }
-/**
- * Returns the limit of a failure with the code `rate_limited`, given its `detail`.
- */
 public func rateLimitOf(detail: String) -> RateLimit?  {
     return try!  FfiConverterOptionTypeRateLimit.lift(try! rustCall() {
     uniffi_throng_ffi_fn_func_rate_limit_of(
@@ -15754,9 +13068,6 @@ public func rateLimitOf(detail: String) -> RateLimit?  {
     )
 })
 }
-/**
- * Erases a store that no client has open, with its side files. It blocks, and succeeds if there is none.
- */
 public func deleteStore(path: String)throws   {try rustCallWithError(FfiConverterTypeFailure_lift) {
     uniffi_throng_ffi_fn_func_delete_store(
         FfiConverterString.lower(path),$0
@@ -15779,256 +13090,256 @@ private let initializationResult: InitializationResult = {
     if bindings_contract_version != scaffolding_contract_version {
         return InitializationResult.contractVersionMismatch
     }
-    if (uniffi_throng_ffi_checksum_func_pause_for_fork() != 28971) {
+    if (uniffi_throng_ffi_checksum_func_pause_for_fork() != 2914) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_func_next_log() != 23799) {
+    if (uniffi_throng_ffi_checksum_func_next_log() != 12884) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_func_set_log_level() != 42764) {
+    if (uniffi_throng_ffi_checksum_func_set_log_level() != 5157) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_func_rate_limit_of() != 26251) {
+    if (uniffi_throng_ffi_checksum_func_rate_limit_of() != 20953) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_func_delete_store() != 37313) {
+    if (uniffi_throng_ffi_checksum_func_delete_store() != 9976) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_call_abort() != 24799) {
+    if (uniffi_throng_ffi_checksum_method_call_abort() != 57806) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_call_answer() != 29201) {
+    if (uniffi_throng_ffi_checksum_method_call_answer() != 5539) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_call_reply() != 26799) {
+    if (uniffi_throng_ffi_checksum_method_call_reply() != 43154) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_channels_changed() != 37493) {
+    if (uniffi_throng_ffi_checksum_method_channels_changed() != 17653) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_channels_end() != 20120) {
+    if (uniffi_throng_ffi_checksum_method_channels_end() != 23556) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_channels_next() != 10841) {
+    if (uniffi_throng_ffi_checksum_method_channels_next() != 9547) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_channels_refresh() != 41584) {
+    if (uniffi_throng_ffi_checksum_method_channels_refresh() != 1539) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_channels_rows() != 4213) {
+    if (uniffi_throng_ffi_checksum_method_channels_rows() != 17034) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_audience() != 48708) {
+    if (uniffi_throng_ffi_checksum_method_chat_audience() != 5994) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_changed() != 3226) {
+    if (uniffi_throng_ffi_checksum_method_chat_changed() != 24768) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_end() != 35543) {
+    if (uniffi_throng_ffi_checksum_method_chat_end() != 25441) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_hide() != 30921) {
+    if (uniffi_throng_ffi_checksum_method_chat_hide() != 62409) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_is_closed() != 62625) {
+    if (uniffi_throng_ffi_checksum_method_chat_is_closed() != 34776) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_load() != 42616) {
+    if (uniffi_throng_ffi_checksum_method_chat_load() != 30768) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_next() != 51589) {
+    if (uniffi_throng_ffi_checksum_method_chat_next() != 20261) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_set_position() != 37086) {
+    if (uniffi_throng_ffi_checksum_method_chat_set_position() != 25290) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_shown() != 42751) {
+    if (uniffi_throng_ffi_checksum_method_chat_shown() != 4545) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_reader() != 54263) {
+    if (uniffi_throng_ffi_checksum_method_chat_reader() != 37673) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_rowreader_next() != 48588) {
+    if (uniffi_throng_ffi_checksum_method_rowreader_next() != 47745) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_open_chat() != 21248) {
+    if (uniffi_throng_ffi_checksum_method_client_open_chat() != 12018) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_background() != 26228) {
+    if (uniffi_throng_ffi_checksum_method_client_background() != 63115) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_begin() != 31344) {
+    if (uniffi_throng_ffi_checksum_method_client_begin() != 36271) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_channels() != 59913) {
+    if (uniffi_throng_ffi_checksum_method_client_channels() != 3301) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_chat() != 34448) {
+    if (uniffi_throng_ffi_checksum_method_client_chat() != 26447) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_chat_with() != 30144) {
+    if (uniffi_throng_ffi_checksum_method_client_chat_with() != 58321) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_disconnect() != 50313) {
+    if (uniffi_throng_ffi_checksum_method_client_disconnect() != 58518) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_foreground() != 62022) {
+    if (uniffi_throng_ffi_checksum_method_client_foreground() != 7428) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_has_done() != 20115) {
+    if (uniffi_throng_ffi_checksum_method_client_has_done() != 20316) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_has_read() != 15459) {
+    if (uniffi_throng_ffi_checksum_method_client_has_read() != 57893) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_inbox() != 46657) {
+    if (uniffi_throng_ffi_checksum_method_client_inbox() != 6984) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_live_receipts() != 16905) {
+    if (uniffi_throng_ffi_checksum_method_client_live_receipts() != 30209) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 8649) {
+    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 12931) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_opened() != 53153) {
+    if (uniffi_throng_ffi_checksum_method_client_opened() != 5395) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_outbox() != 12995) {
+    if (uniffi_throng_ffi_checksum_method_client_outbox() != 37780) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_profile_changes() != 52699) {
+    if (uniffi_throng_ffi_checksum_method_client_profile_changes() != 63724) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_rate_limits() != 32196) {
+    if (uniffi_throng_ffi_checksum_method_client_rate_limits() != 47797) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_request() != 42593) {
+    if (uniffi_throng_ffi_checksum_method_client_request() != 8714) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_signals() != 50508) {
+    if (uniffi_throng_ffi_checksum_method_client_signals() != 59411) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_state() != 34490) {
+    if (uniffi_throng_ffi_checksum_method_client_state() != 5988) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_store_damage() != 53186) {
+    if (uniffi_throng_ffi_checksum_method_client_store_damage() != 35439) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_submit() != 58601) {
+    if (uniffi_throng_ffi_checksum_method_client_submit() != 7121) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_subscribe() != 51493) {
+    if (uniffi_throng_ffi_checksum_method_client_subscribe() != 40126) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_transport() != 38888) {
+    if (uniffi_throng_ffi_checksum_method_client_transport() != 33350) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_unsent() != 25804) {
+    if (uniffi_throng_ffi_checksum_method_client_unsent() != 44735) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_uploads() != 46070) {
+    if (uniffi_throng_ffi_checksum_method_client_uploads() != 50590) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_user() != 29988) {
+    if (uniffi_throng_ffi_checksum_method_client_user() != 25773) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_view() != 55848) {
+    if (uniffi_throng_ffi_checksum_method_client_view() != 35169) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_done() != 55220) {
+    if (uniffi_throng_ffi_checksum_method_entries_done() != 47139) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_end() != 26578) {
+    if (uniffi_throng_ffi_checksum_method_entries_end() != 14322) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_ended() != 4249) {
+    if (uniffi_throng_ffi_checksum_method_entries_ended() != 49490) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_next() != 18918) {
+    if (uniffi_throng_ffi_checksum_method_entries_next() != 22048) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_receive() != 29333) {
+    if (uniffi_throng_ffi_checksum_method_entries_receive() != 10559) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_entries_start() != 28641) {
+    if (uniffi_throng_ffi_checksum_method_entries_start() != 20145) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_paused_resume() != 32332) {
+    if (uniffi_throng_ffi_checksum_method_paused_resume() != 4236) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_notices_end() != 38667) {
+    if (uniffi_throng_ffi_checksum_method_notices_end() != 9807) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_notices_receive() != 18525) {
+    if (uniffi_throng_ffi_checksum_method_notices_receive() != 6967) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_outbox_end() != 42180) {
+    if (uniffi_throng_ffi_checksum_method_outbox_end() != 23654) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_outbox_next() != 41252) {
+    if (uniffi_throng_ffi_checksum_method_outbox_next() != 39829) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_livereceipts_end() != 24996) {
+    if (uniffi_throng_ffi_checksum_method_livereceipts_end() != 37420) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_livereceipts_next() != 57184) {
+    if (uniffi_throng_ffi_checksum_method_livereceipts_next() != 58430) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_tokens_token() != 47669) {
+    if (uniffi_throng_ffi_checksum_method_tokens_token() != 56553) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {
+    if (uniffi_throng_ffi_checksum_method_subscriber_open() != 8355) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_subscriber_open_after_time() != 50432) {
+    if (uniffi_throng_ffi_checksum_method_subscriber_open_after_time() != 50784) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_subscriber_take() != 61743) {
+    if (uniffi_throng_ffi_checksum_method_subscriber_take() != 59493) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_attachments() != 48893) {
+    if (uniffi_throng_ffi_checksum_method_unsent_attachments() != 36065) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_body() != 29631) {
+    if (uniffi_throng_ffi_checksum_method_unsent_body() != 44010) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_channel() != 36228) {
+    if (uniffi_throng_ffi_checksum_method_unsent_channel() != 33006) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_group() != 45448) {
+    if (uniffi_throng_ffi_checksum_method_unsent_group() != 33495) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_stored() != 55963) {
+    if (uniffi_throng_ffi_checksum_method_unsent_stored() != 36913) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_unsent_thread_root() != 49478) {
+    if (uniffi_throng_ffi_checksum_method_unsent_thread_root() != 24103) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_upload_ended() != 59388) {
+    if (uniffi_throng_ffi_checksum_method_upload_ended() != 45568) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_upload_finish() != 53177) {
+    if (uniffi_throng_ffi_checksum_method_upload_finish() != 40235) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_upload_progress() != 48474) {
+    if (uniffi_throng_ffi_checksum_method_upload_progress() != 39243) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_upload_request() != 10872) {
+    if (uniffi_throng_ffi_checksum_method_upload_request() != 38323) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_uploads_next() != 49195) {
+    if (uniffi_throng_ffi_checksum_method_uploads_next() != 9672) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_client_open() != 11862) {
+    if (uniffi_throng_ffi_checksum_constructor_client_open() != 37629) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_client_start() != 12297) {
+    if (uniffi_throng_ffi_checksum_constructor_client_start() != 64248) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 18808) {
+    if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 1307) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 28605) {
+    if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 21285) {
         return InitializationResult.apiChecksumMismatch
     }
 

@@ -15,7 +15,7 @@ const GENERATOR: &str = "046b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13
 fn registration(token: &str) -> Value {
     let byte = |at| u8::from_str_radix(&GENERATOR[at..at + 2], 16).expect("hexadecimal");
     let key: Vec<u8> = (0..GENERATOR.len()).step_by(2).map(byte).collect();
-    json!({"provider": "fcm", "token": token, "language": "de-CH", "hide_previews": true, "p256dh": key, "auth": vec![200; 16]})
+    json!({"provider": "fcm", "token": token, "language": "de-CH", "hide_previews": true, "thread_badge": true, "p256dh": key, "auth": vec![200; 16]})
 }
 
 /// Waits until the back end sees this state of a user's devices.

@@ -57,24 +57,27 @@ extension Client {
     ///   - hidePreviews: Whether notifications omit the message text.
     ///   - p256dh: The public key that encrypts pushes (RFC 8291); required for the provider `webpush`.
     ///   - auth: Its authentication secret.
+    ///   - threadBadge: Whether the badge in pushes counts a thread's replies until the thread is read.
     ///   - isolation: The caller's actor.
     public func registerDevice(
         provider: String = "", token: String = "", language: String = "", hidePreviews: Bool = false,
-        p256dh: Data = Data(), auth: Data = Data(), isolation: isolated (any Actor)? = #isolation
+        p256dh: Data = Data(), auth: Data = Data(), threadBadge: Bool = false,
+        isolation: isolated (any Actor)? = #isolation
     ) async throws {
         let registration = Registration(
             provider: provider, token: token, p256dh: p256dh, auth: auth, language: language,
-            hidePreviews: hidePreviews)
+            hidePreviews: hidePreviews, threadBadge: threadBadge)
         try await submit(.registerDevice(registration: registration))
     }
 
     /// Registers this installation with the `deviceToken` that APNs has given to the app's delegate.
     public func registerDevice(
         provider: String = "apns", deviceToken: Data, language: String = "", hidePreviews: Bool = false,
-        isolation: isolated (any Actor)? = #isolation
+        threadBadge: Bool = false, isolation: isolated (any Actor)? = #isolation
     ) async throws {
         let token = deviceToken.map { String(format: "%02x", $0) }.joined()
-        try await registerDevice(provider: provider, token: token, language: language, hidePreviews: hidePreviews)
+        try await registerDevice(
+            provider: provider, token: token, language: language, hidePreviews: hidePreviews, threadBadge: threadBadge)
     }
 
     /// Finds the shown notifications whose message is read, hidden, removed or inaccessible, and the badge count.

@@ -29,6 +29,47 @@ extension Client {
         try await openView(.replies(root: root.native), group, channel, window: window)
     }
 
+    /// Follows the thread of `root`: its later replies count as unread and notify the user. Idempotent.
+    public func followThread(
+        _ root: Position, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        _ = try await submit(.updateThread(follow: true, read: 0), group, channel, root)
+    }
+
+    /// Unfollows a thread, until the user replies or is mentioned by name; in a direct chat, until the next reply.
+    public func unfollowThread(
+        _ root: Position, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        _ = try await submit(.updateThread(follow: false, read: 0), group, channel, root)
+    }
+
+    /// Marks a thread's replies up to a sequence number as read, on all devices. Reading the channel does not do that.
+    public func markThreadRead(
+        _ root: Position, upTo: UInt64, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        _ = try await submit(.updateThread(follow: nil, read: upTo), group, channel, root)
+    }
+
+    /// The user's threads: once they are loaded, and after each change. It throws `not_supported` at an older edge.
+    public func threadList() -> Snapshots<ThreadList> {
+        Snapshots(perIterator: { [native] in
+            let state = Locked<(call: Call?, isEnded: Bool)>((nil, false))
+            return Snapshots<ThreadList>.Reader { last in
+                let call = native.submit(command: .nextThreads(version: last?.version ?? 0))
+                state.withLock { if $0.isEnded { call.abort() } else { $0.call = call } }
+                guard case .foundThreads(let version, let threads) = try await call.reply() else {
+                    throw ThrongError.unexpected
+                }
+                return (version, ThreadList(threads: threads.map(UserThread.init)))
+            } end: {
+                state.withLock {
+                    $0.isEnded = true
+                    $0.call?.abort()
+                }
+            }
+        })
+    }
+
     /// Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat.
     public func pinMessage(
         _ target: Position, group: String, channel: String, isolation: isolated (any Actor)? = #isolation

@@ -49,6 +49,14 @@ final class Driver {
             Task.detached { [list = client.channelList()] in
                 for try await rows in list { emit(["event": "list", "rows": rows.map(json)]) }
             }
+        case "thread_list":
+            Task.detached { [list = client.threadList()] in
+                do {
+                    for try await now in list { emit(json(now)) }
+                } catch let error as ThrongError {
+                    emit(["event": "thread_list", "error": error.code])
+                }
+            }
         case "profile": return try await client.profile(user: a.user).map(json)
         case "profiles": return try await client.profiles(users: a.required("users")).mapValues(json)
         case "set_profile":
@@ -106,7 +114,8 @@ final class Driver {
         case "register_device":
             try await client.registerDevice(
                 provider: a.required("provider"), token: a.required("token"), language: a.required("language"),
-                hidePreviews: a.required("hide_previews"), p256dh: a.bytes("p256dh"), auth: a.bytes("auth"))
+                hidePreviews: a.required("hide_previews"), p256dh: a.bytes("p256dh"), auth: a.bytes("auth"),
+                threadBadge: a["thread_badge"] ?? false)
         case "devices": return try await client.devices().map(json)
         case "remove_device": try await client.removeDevice(a.required("name"))
         case "sign_out": try await client.signOut()
@@ -297,6 +306,10 @@ final class Driver {
             follow(try client.threadView(a.place("root"), group: group, channel: channel), group, channel, event: op)
         case "pin_message": try await client.pinMessage(a.place("target"), group: group, channel: channel)
         case "unpin_message": try await client.unpinMessage(a.place("target"), group: group, channel: channel)
+        case "follow_thread": try await client.followThread(a.place("root"), group: group, channel: channel)
+        case "unfollow_thread": try await client.unfollowThread(a.place("root"), group: group, channel: channel)
+        case "mark_thread_read":
+            try await client.markThreadRead(a.place("root"), upTo: a.required("up_to"), group: group, channel: channel)
         case "pins": return try await client.pins(group: group, channel: channel).map(json)
         case "pins_view": follow(try client.pinsView(group: group, channel: channel), group, channel, event: op)
         case "receipts": return try await client.receipts(group: group, channel: channel).mapValues(json)

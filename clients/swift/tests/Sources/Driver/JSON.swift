@@ -95,6 +95,22 @@ func json(_ page: IndexedPage) -> Object { ["messages": page.messages.map(json),
 
 func json(_ settings: ReceiptSharing) -> Object { ["enabled": settings.isEnabled, "sharing": settings.isSharing] }
 
+func json(_ list: ThreadList) -> Object {
+    let threads = list.threads.map { thread -> Object in
+        [
+            "group": thread.group, "channel": thread.channel, "root": json(thread.root),
+            "following": thread.isFollowing, "last_reply": thread.lastReply,
+            "last_reply_ms": UInt64((thread.lastReplyAt.timeIntervalSince1970 * 1000).rounded()),
+            "first_unread": thread.firstUnread, "unread": thread.unread, "mentions": thread.mentions,
+            "badge": thread.badge,
+        ]
+    }
+    return [
+        "event": "thread_list", "threads": threads, "unread": list.unread, "mentions": list.mentions,
+        "badge": list.badge,
+    ]
+}
+
 func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": heading.topic] }
 
 func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }

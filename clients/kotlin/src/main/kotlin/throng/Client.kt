@@ -548,6 +548,31 @@ class Client private constructor(
     /** Returns the unread counts of the user's groups. */
     suspend fun unreadGroups(): List<GroupUnread> = (request(Command.UnreadGroups) as Reply.GroupCounts).groups.map { it.toApi() }
 
+    // Followed threads
+
+    /** Follows the thread of [root]: its later replies count as unread and notify the user. Idempotent. */
+    suspend fun followThread(group: String, channel: String, root: Position): Unit = updateThread(group, channel, root, true, 0)
+
+    /** Unfollows a thread, until the user replies or is mentioned by name; in a direct chat, until the next reply. Idempotent. */
+    suspend fun unfollowThread(group: String, channel: String, root: Position): Unit = updateThread(group, channel, root, false, 0)
+
+    /** Marks a thread's replies up to the sequence number [upTo] as read, on all devices. Reading the channel does not do that. */
+    suspend fun markThreadRead(group: String, channel: String, root: Position, upTo: Long): Unit = updateThread(group, channel, root, null, upTo)
+
+    /**
+     * The user's threads: once they are loaded, and after each change. Completes when the client is closed, and fails with
+     * `not_supported` at an older edge.
+     */
+    fun threadList(): Flow<ThreadList> =
+        flow {
+            var version = 0UL
+            while (true) {
+                val next = native.submit(Command.NextThreads(version)).use { call -> awaitNativeUnless({ isClosed }) { call.reply() } } ?: break
+                version = (next as Reply.FoundThreads).version
+                emit(ThreadList(next.threads.map(::UserThread)))
+            }
+        }
+
     // The channel list
 
     /**
@@ -694,6 +719,7 @@ class Client private constructor(
      * @param hidePreviews whether notifications omit the message text
      * @param p256dh the public key that encrypts pushes (RFC 8291); required for the provider `webpush`
      * @param auth its authentication secret
+     * @param threadBadge whether the badge in pushes counts a thread's replies until the thread is read; for an app that shows [threadList]
      */
     suspend fun registerDevice(
         provider: String = "",
@@ -702,11 +728,12 @@ class Client private constructor(
         hidePreviews: Boolean = false,
         p256dh: ByteArray = byteArrayOf(),
         auth: ByteArray = byteArrayOf(),
-    ): Unit = perform(Command.RegisterDevice(Registration(provider, token, p256dh, auth, language, hidePreviews)))
+        threadBadge: Boolean = false,
+    ): Unit = perform(Command.RegisterDevice(Registration(provider, token, p256dh, auth, language, hidePreviews, threadBadge)))
 
     /** Registers this installation with a Firebase installation id or a UnifiedPush endpoint. */
-    suspend fun registerDevice(address: PushAddress, language: String = "", hidePreviews: Boolean = false): Unit =
-        registerDevice(address.provider, address.token, language, hidePreviews, address.p256dh, address.auth)
+    suspend fun registerDevice(address: PushAddress, language: String = "", hidePreviews: Boolean = false, threadBadge: Boolean = false): Unit =
+        registerDevice(address.provider, address.token, language, hidePreviews, address.p256dh, address.auth, threadBadge)
 
     /**
      * Finds the shown notifications whose message is read, hidden, removed or no longer accessible, and reads the badge count.
@@ -764,6 +791,20 @@ class Client private constructor(
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     fun chat(group: String, channel: String, allowSkip: Boolean = true): Chat = chat(group, channel, allowSkip, false)
 
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun registerDevice(
+        provider: String = "",
+        token: String = "",
+        language: String = "",
+        hidePreviews: Boolean = false,
+        p256dh: ByteArray = byteArrayOf(),
+        auth: ByteArray = byteArrayOf(),
+    ): Unit = registerDevice(provider, token, language, hidePreviews, p256dh, auth, false)
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun registerDevice(address: PushAddress, language: String = "", hidePreviews: Boolean = false): Unit =
+        registerDevice(address, language, hidePreviews, false)
+
     // Calls of the native library
 
     /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
@@ -785,6 +826,9 @@ class Client private constructor(
 
     private suspend fun change(group: String, channel: String, target: Position, command: MessageCommand): Ack =
         (request(Command.OnMessage(group, channel, target.native("target"), command)) as Reply.Stored).ack.toApi()
+
+    private suspend fun updateThread(group: String, channel: String, root: Position, follow: Boolean?, read: Long) =
+        perform(Command.OnMessage(group, channel, root.native("root"), MessageCommand.UpdateThread(follow, read.unsigned("upTo"))))
 
     private suspend fun page(group: String, channel: String, command: ChannelCommand): Page =
         (request(group, channel, command) as Reply.FoundEntries).page.toApi()

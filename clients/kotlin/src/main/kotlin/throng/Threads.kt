@@ -132,6 +132,50 @@ data class ThreadSummary(
     val lastAt: Instant,
 )
 
+/** The threads that the user follows or has an unread mention in, latest reply first. */
+class ThreadList internal constructor(
+    val threads: List<UserThread>,
+) {
+    /** The number of unread replies in all threads. */
+    val unread: Long = threads.sumOf { it.unread }
+
+    /** The number of unread mentions in all threads. */
+    val mentions: Long = threads.sumOf { it.mentions }
+
+    /** The threads' share of the number for the app's icon. Add it to that of the channels. */
+    val badge: Long = threads.sumOf { it.badge }
+}
+
+/** A row of a [ThreadList]. Rows with the same values are equal. */
+class UserThread internal constructor(
+    private val native: throng.ffi.UserThread,
+) {
+    val group: String = native.group
+    val channel: String = native.channel
+
+    /** The root, which may have been removed. [Client.messages] reads it. */
+    val root: Position = native.root.toApi()
+    val isFollowing: Boolean = native.following
+
+    /** The sequence number of the last reply. */
+    val lastReply: Long = native.lastReply.toLong()
+    val lastReplyAt: Instant = Instant.ofEpochMilli(native.lastReplyMs.toLong())
+
+    /** The sequence number of the oldest unread reply, if there is one. */
+    val firstUnread: Long? = native.firstUnread?.toLong()
+    val unread: Long = native.unread.toLong()
+
+    /** The number of unread replies that mention the user and are only in the thread. */
+    val mentions: Long = native.mentions.toLong()
+
+    /** The thread's share of [ThreadList.badge]. */
+    val badge: Long = native.badge.toLong()
+
+    override fun equals(other: Any?): Boolean = other is UserThread && native == other.native
+
+    override fun hashCode(): Int = native.hashCode()
+}
+
 /** A page of replies or of threads. [next] is the `before` or `after` of the next page; null on the last. */
 class IndexedPage internal constructor(
     val messages: List<Entry>,

@@ -7,6 +7,7 @@ import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.cancel
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.flow.catch
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.onCompletion
 import kotlinx.coroutines.launch
@@ -63,6 +64,7 @@ import throng.SendStatus
 import throng.State
 import throng.Subscription
 import throng.ThrongException
+import throng.UserThread
 import throng.adapter.Command
 import throng.adapter.emit
 import throng.adapter.follow
@@ -151,6 +153,7 @@ private class Driver(
                 "unread_channels" -> client.unreadChannels(group)
                 "unread_groups" -> client.unreadGroups()
                 "channel_list" -> follow(client.channelList()) { report("event" to "list", "rows" to it) }
+                "thread_list" -> followThreads()
                 "mark_all_read" -> client.markAllRead()
                 "state" -> client.state.first()
                 "transport" -> client.transport?.let { it.name.replace("_", "").lowercase() }
@@ -233,6 +236,9 @@ private class Driver(
             "thread_view" -> follow(client.threadView(group, channel, place("root")).rows) { report("event" to op, *at, "messages" to it) }
             "pin_message" -> client.pinMessage(group, channel, place("target"))
             "unpin_message" -> client.unpinMessage(group, channel, place("target"))
+            "follow_thread" -> client.followThread(group, channel, place("root"))
+            "unfollow_thread" -> client.unfollowThread(group, channel, place("root"))
+            "mark_thread_read" -> client.markThreadRead(group, channel, place("root"), long("up_to"))
             "pins" -> client.pins(group, channel)
             "pins_view" -> follow(client.pinsView(group, channel).rows) { report("event" to op, *at, "messages" to it) }
             "receipts" -> client.receipts(group, channel)
@@ -284,7 +290,20 @@ private class Driver(
         }
 
     private suspend fun Arguments.registerDevice() =
-        client.registerDevice(text("provider"), text("token"), text("language"), flag("hide_previews"), bytes("p256dh"), bytes("auth"))
+        client.registerDevice(
+            text("provider"),
+            text("token"),
+            text("language"),
+            flag("hide_previews"),
+            bytes("p256dh"),
+            bytes("auth"),
+            flag("thread_badge"),
+        )
+
+    private fun followThreads() =
+        follow(client.threadList().catch { report("event" to "thread_list", "error" to (it as ThrongException).code) }) {
+            report("event" to "thread_list", "threads" to it.threads, "unread" to it.unread, "mentions" to it.mentions, "badge" to it.badge)
+        }
 
     private suspend fun Arguments.inChannel(channel: String): Any? =
         when (op) {
@@ -451,6 +470,7 @@ private fun Any.plain(): Any =
         is IndexedPage -> mapOf("messages" to messages, "next" to next)
         is SearchPage -> mapOf("hits" to hits, "next" to next, "missing" to missing, "unindexed" to unindexed)
         is SearchHit -> mapOf("channel" to channel, "message" to message)
+        is UserThread -> fields()
         is ReceiptSharing -> mapOf("enabled" to isEnabled, "sharing" to isSharing)
         is Quote -> mapOf("channel" to channel, "position" to place)
         is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)
@@ -538,3 +558,8 @@ private fun NotificationSettings.fields() =
 
 private fun ListedDevice.fields() =
     mapOf("name" to name, "provider" to provider, "token_hint" to tokenHint, "language" to language, "hide_previews" to hidePreviews)
+
+private fun UserThread.fields() =
+    mapOf("group" to group, "channel" to channel, "root" to root, "following" to isFollowing, "last_reply" to lastReply) +
+        mapOf("last_reply_ms" to lastReplyAt.toEpochMilli(), "first_unread" to firstUnread) +
+        mapOf("unread" to unread, "mentions" to mentions, "badge" to badge)
