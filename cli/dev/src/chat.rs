@@ -16,6 +16,7 @@ mod render;
 mod search;
 mod skips;
 mod stall;
+mod threads;
 
 use std::fmt;
 use std::io::IsTerminal;

@@ -27,6 +27,7 @@ fn chat_works_with_files_pipes_and_terminals() {
     pasted_lines_and_commands_take_effect_in_order(town("pasted"));
     the_initial_history_pages_past_invisible_entries(town("seen"));
     reactions_are_counted_listed_and_restricted(town("liked"));
+    threads_are_answered_followed_and_read_and_messages_pinned(town("threaded"));
     a_file_is_attached_and_saved_without_overwriting(town("filed"));
     a_returning_member_creates_nothing_and_sends_each_request_once(town("known"));
     chat_joins_only_where_the_policy_and_access_list_allow(town("open"));
@@ -220,6 +221,39 @@ fn a_file_is_attached_and_saved_without_overwriting(town: Town<'_>) {
     let saved = std::fs::read(directory.path().join("1-1-my plan.txt"));
     assert_eq!(saved.expect("saved"), b"north");
     chat(town, "bob", "hall", &save).prints(3, "already exists");
+}
+
+fn threads_are_answered_followed_and_read_and_messages_pinned(town: Town<'_>) {
+    let run = |user, lines| chat(town, user, "hall", lines).exits(0);
+    run("ann", "lunch?\n");
+    run("bob", "/reply 1 yes\n/reply 2 at noon\n");
+    let listed = run("ann", "/threads\n").stderr;
+    assert!(listed.contains("      2 threaded/hall thread 1\n"), "{listed}");
+    let read = run("ann", "/thread 1\n/threads\n/pin 1\n/pins\n/unpin 1\n/pins\n");
+    let replies = read.stdout.matches("in thread 1]: at noon").count();
+    assert!(
+        replies == 2 && read.stdout.contains("ann [a pin"),
+        "{}",
+        read.stdout
+    );
+    for expected in [
+        "      0 threaded/hall thread 1\n",
+        "pinned messages:",
+        "no pinned messages",
+    ] {
+        assert!(
+            read.stderr.contains(expected),
+            "no {expected:?} in {}",
+            read.stderr
+        );
+    }
+    let is_listed = |lines| run("eve", lines).stderr.contains("threaded/hall thread 1");
+    assert!(is_listed("/follow 2\n/threads\n") && !is_listed("/unfollow 1\n/threads\n"));
+    run("ann", "/delete 1\n");
+    until(
+        || run("eve", "").stdout,
+        |shown| shown.contains("1  ann (deleted) [2 replies]"),
+    );
 }
 
 fn reactions_are_counted_listed_and_restricted(town: Town<'_>) {

@@ -22,6 +22,18 @@ const COMMANDS: &[Command] = &[
         &["N TEXT", "CHANNEL N TEXT"],
         "quote message N, in this or another channel",
     ),
+    command("reply", &["N TEXT"], "reply in the thread of message N"),
+    command(
+        "thread",
+        &["N"],
+        "show the newest replies in that thread, and mark it as read",
+    ),
+    command("follow", &["N"], "follow that thread"),
+    command("unfollow", &["N"], "stop following it"),
+    command("threads", &[""], "list your threads with their unread counts"),
+    command("pin", &["N"], "pin message N for everyone"),
+    command("unpin", &["N"], "unpin message N"),
+    command("pins", &[""], "show the pinned messages"),
     command(
         "attach",
         &["PATH [CAPTION]"],

@@ -31,6 +31,7 @@ use super::presence::LastAudience;
 use super::render::{Renderer, sanitize};
 use super::skips::{self, StaleMessages};
 use super::stall::{StallReporter, probe_periodically};
+use super::threads::Action;
 use super::{Room, TYPING, commands, is_interactive, note, print_entry, search};
 use crate::sdk;
 
@@ -464,6 +465,10 @@ impl EventLoop {
                 query.cursor = page.next;
                 self.next_results = query.cursor.is_some().then_some(query);
             }
+            CommandResult::Messages(heading, messages) => {
+                note(heading);
+                messages.iter().for_each(|message| self.show(message));
+            }
             CommandResult::Text(message) => note(message),
             CommandResult::Empty => {}
             CommandResult::Failed(CommandError {
@@ -547,6 +552,14 @@ impl EventLoop {
             Line::React(seq, reaction) => Request::React(position_of(seq)?, reaction),
             Line::Unreact(seq, reaction) => Request::Unreact(position_of(seq)?, reaction),
             Line::Reactors(seq, reaction) => Request::Reactors(position_of(seq)?, reaction),
+            // `/threads` names roots that are not on the screen.
+            Line::Thread(seq, action @ (Action::Show | Action::Follow(_))) => {
+                let epoch = self.epoch;
+                Request::Thread(Position { epoch, seq }, action)
+            }
+            Line::Thread(seq, action) => Request::Thread(position_of(seq)?, action),
+            Line::Threads => Request::Threads,
+            Line::Pins => Request::Pins,
             Line::Change(seq, change) => Request::Change(position_of(seq)?, change),
             Line::Hide(seq) => Request::Hide(position_of(seq)?),
             Line::Online(users) => Request::Online(users),

@@ -15,7 +15,7 @@ use throng_output::collect::CollectTree as _;
 use super::history::{History, PrefetchedHistory};
 use super::names::token;
 use super::render::sanitize;
-use super::{Room, channel_list, files, history, notifications, presence};
+use super::{Room, channel_list, files, history, notifications, presence, threads};
 
 /// The maximum number of mentions that `/mentions` shows.
 const MENTIONS: u32 = 20;
@@ -47,6 +47,9 @@ pub(super) enum Request {
     React(Position, String),
     Unreact(Position, String),
     Reactors(Position, String),
+    Thread(Position, threads::Action),
+    Threads,
+    Pins,
     Signal(Signal),
     Hide(Position),
     Online(Vec<UserId>),
@@ -70,6 +73,8 @@ pub(super) enum CommandResult {
     /// A change was acked. It is printed when it is delivered.
     Changed(Seq),
     Hidden(Seq),
+    /// A heading, and messages of this channel to print below it.
+    Messages(String, Vec<AnnotatedEntry>),
     SearchResults(SearchPage, SearchQuery),
     /// Text to print, for a command that causes no delivery.
     Text(String),
@@ -111,6 +116,7 @@ pub(super) async fn execute_request(client: Client, room: Room, request: Request
         })
 }
 
+#[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 async fn try_execute(client: &Client, room: &Room, request: Request) -> Result<CommandResult, RequestError> {
     use CommandResult::{Stored, Text};
     let Room { group, channel } = room;
@@ -136,6 +142,9 @@ async fn try_execute(client: &Client, room: &Room, request: Request) -> Result<C
             Text(tally(target, &name, state.count))
         }
         Request::Reactors(target, name) => Text(reactors(client, room, target, &name).await?),
+        Request::Thread(target, action) => threads::execute(client, room, target, action).await?,
+        Request::Threads => Text(threads::list(client).await?),
+        Request::Pins => threads::pins(client, room).await?,
         Request::Signal(signal) => {
             // A signal with recipients has no channel, so it reaches them wherever they are online.
             let channel = Some(channel).filter(|_| signal.users.is_empty());

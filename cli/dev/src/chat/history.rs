@@ -104,7 +104,7 @@ impl History {
             let annotated = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
-                    .history_skipping_removed(group, channel, before, limit)
+                    .history_skipping_superseded(group, channel, before, limit)
                     .await
                     .map_err(|error| {
                         sdk::request_failure("the channel cannot be read", channel.as_str(), &error)
@@ -145,7 +145,12 @@ impl History {
     /// The visible messages, newest first.
     fn messages(&self) -> impl Iterator<Item = &AnnotatedEntry> {
         let newest = self.entries.iter().rev();
-        newest.filter(|annotated| is_message(&annotated.entry) && !self.hidden.contains(&annotated.entry.seq))
+        // The placeholder of a removed root leads to its replies.
+        let is_root = |of: &AnnotatedEntry| of.entry.target == Seq(0) && of.annotations.replies.count != 0;
+        newest.filter(move |annotated| {
+            (is_message(&annotated.entry) || is_root(annotated))
+                && !self.hidden.contains(&annotated.entry.seq)
+        })
     }
 
     /// The messages to print, oldest first.

@@ -9,6 +9,7 @@ use throng_client::{
 use super::commands::{unknown, usage};
 use super::names::parse_token;
 use super::notifications::{self, parse_notify, parse_quiet};
+use super::threads::Action;
 use super::{TYPING, search};
 
 /// A parsed input line.
@@ -45,6 +46,12 @@ pub(super) enum Line {
     Unreact(Seq, String),
     /// Lists the users who have added a reaction.
     Reactors(Seq, String),
+    /// A command for the thread or the pin of the message with this number.
+    Thread(Seq, Action),
+    /// Lists the user's threads.
+    Threads,
+    /// Shows the pinned messages.
+    Pins,
     /// Lists the group's channels.
     Channels,
     /// Lists the user's groups.
@@ -139,6 +146,8 @@ fn parse_command(command: &str) -> ParseResult {
         "search" if rest.trim().is_empty() => Ok(Line::NextResults),
         "search" => search::parse(rest).map(Line::Search),
         "mentions" => without_args(Line::Mentions),
+        "threads" => without_args(Line::Threads),
+        "pins" => without_args(Line::Pins),
         "channels" => without_args(Line::Channels),
         "groups" => without_args(Line::Groups),
         "list" => without_args(Line::List),
@@ -170,7 +179,9 @@ fn parse_command(command: &str) -> ParseResult {
         }
         "to" | "mention" | "role" | "usergroup" => parse_message(name, rest),
         "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" | "unreact"
-        | "reactors" | "report" | "save" => parse_change(name, rest),
+        | "reactors" | "report" | "save" | "reply" | "thread" | "follow" | "unfollow" | "pin" | "unpin" => {
+            parse_change(name, rest)
+        }
         _ => Err(unknown(name)),
     }
 }
@@ -326,6 +337,10 @@ fn parse_change(command: &str, rest: &str) -> ParseResult {
             Some(reason) => Ok(Line::Report(seq, reason)),
             None => Err(format!("{}; /help report lists the reasons", usage(command))),
         },
+        ("reply", false) => Ok(Line::Thread(seq, Action::Reply(plain_text(command, tail)?))),
+        ("thread", true) => Ok(Line::Thread(seq, Action::Show)),
+        ("follow" | "unfollow", true) => Ok(Line::Thread(seq, Action::Follow(command == "follow"))),
+        ("pin" | "unpin", true) => Ok(Line::Thread(seq, Action::Pin(command == "pin"))),
         ("quote", false) => Ok(Line::Quote(seq, tail.to_owned())),
         ("react", false) => reaction().map(|reaction| Line::React(seq, reaction)),
         ("unreact", false) => reaction().map(|reaction| Line::Unreact(seq, reaction)),

@@ -5,8 +5,8 @@ use std::pin::pin;
 
 use futures_util::future::{Either, join, select};
 use throng_client::{
-    ChannelId, ChannelList, Channels, Client, Code, Direction, From, GroupId, RequestError, Seq,
-    SubscribeOptions, Subscription, UserId,
+    ChannelId, ChannelList, Channels, Client, Code, From, GroupId, RequestError, Seq, SubscribeOptions,
+    Subscription, UserId,
 };
 use throng_output::failure::Failure;
 use throng_protocol::cluster::{direct_channel, direct_users};
@@ -186,7 +186,7 @@ async fn subscribe_and_prefetch(
         .allow_skip(allow_skip)
         .audience(is_interactive());
     let subscription = client.subscribe_with(group, channel, From::Head, options);
-    let newest = client.history_annotated(group, channel, Seq(0), Direction::Before, PAGE);
+    let newest = client.history_skipping_superseded(group, channel, Seq(0), PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
     // The timeout for the hidden messages starts only after the other two requests have completed, because the session may open late.
     let ((subscription, newest), hidden) = match select(pin!(join(subscription, newest)), hidden).await {

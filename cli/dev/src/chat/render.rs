@@ -99,7 +99,12 @@ impl Renderer {
             return format!("* {sender} {}", self.describe_change(entry));
         }
         if entry.hole != 0 {
-            return format!("{sender} ({})", hole_label(entry.hole));
+            let replies = render_replies(annotations).map(|replies| format!(" [{replies}]"));
+            return format!(
+                "{sender} ({}){}",
+                hole_label(entry.hole),
+                replies.unwrap_or_default()
+            );
         }
         let targeted = if options.is_some_and(|options| !options.targets.is_empty()) {
             " (for some)"
@@ -140,11 +145,7 @@ impl Renderer {
             *counts.entry(&reaction.reaction).or_default() += 1;
         }
         let pin = (annotations.pinned_ms != 0).then(|| "a pin".to_owned());
-        let replies = match annotations.replies.count {
-            0 => None,
-            1 => Some("1 reply".to_owned()),
-            count => Some(format!("{count} replies")),
-        };
+        let replies = render_replies(annotations);
         let counts = counts
             .iter()
             .map(|(reaction, count)| format!("{} {count}", token(reaction)));
@@ -191,6 +192,14 @@ impl Renderer {
                 .map(|key| format!("removed {} of {target}", token(key))),
         );
         parts.join(", ")
+    }
+}
+
+fn render_replies(annotations: &Annotations) -> Option<String> {
+    match annotations.replies.count {
+        0 => None,
+        1 => Some("1 reply".to_owned()),
+        count => Some(format!("{count} replies")),
     }
 }
 
