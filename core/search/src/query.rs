@@ -2,7 +2,8 @@
 
 use throng_protocol::limits::{SEARCH_PREFIX_CHARS_MIN, SEARCH_QUERY_BYTES_MAX, SEARCH_WORDS_MAX};
 
-use crate::tokenizer::{is_standalone, terms, tokenize};
+use crate::text::fold;
+use crate::tokenizer::{is_hebrew_letter, is_standalone, joined, terms, tokenize};
 
 const QUOTES: [char; 5] = ['"', '“', '”', '„', '＂'];
 
@@ -34,13 +35,17 @@ impl Query {
         if text.len() > SEARCH_QUERY_BYTES_MAX {
             return Err(QueryError::TooLong);
         }
-        if text.split(QUOTES).flat_map(str::split_whitespace).count() > SEARCH_WORDS_MAX {
+        let parts = split_at_quotes(text);
+        if parts.iter().flat_map(|part| part.split_whitespace()).count() > SEARCH_WORDS_MAX {
             return Err(QueryError::TooManyWords);
         }
         let mut query = Self::default();
-        for (part, is_quoted) in text.split(QUOTES).zip([false, true].into_iter().cycle()) {
+        for (part, is_quoted) in parts.into_iter().zip([false, true].into_iter().cycle()) {
             for word in part.split(|character: char| !is_quoted && character.is_whitespace()) {
-                let mut phrase: Vec<String> = tokenize(word).split_whitespace().map(str::to_owned).collect();
+                // A message has the joined form of a Persian word as a variant, which cannot be part of a longer phrase.
+                let compound = joined(fold(word).trim_matches(is_separator));
+                let terms = compound.unwrap_or_else(|| tokenize(word));
+                let mut phrase: Vec<String> = terms.split_whitespace().map(str::to_owned).collect();
                 let has_star = !is_quoted && word.ends_with(['*', '＊']);
                 if let Some(prefix) = phrase.pop_if(|last| has_star && !last.starts_with(is_standalone)) {
                     if prefix.chars().count() < SEARCH_PREFIX_CHARS_MIN {
@@ -75,6 +80,26 @@ impl Query {
         let prefixes = self.prefixes.iter().map(|prefix| format!(" {prefix}"));
         phrases.chain(prefixes).all(|needle| terms.contains(&needle))
     }
+}
+
+/// Punctuation and white space. An emoji is a term.
+fn is_separator(character: char) -> bool {
+    !character.is_alphanumeric() && !is_standalone(character)
+}
+
+/// The parts between quotes. A quote between two Hebrew letters stands for the gershayim, and belongs to its word.
+fn split_at_quotes(text: &str) -> Vec<&str> {
+    let mut parts = Vec::new();
+    let mut start = 0;
+    for (at, quote) in text.match_indices(QUOTES) {
+        let end = at + quote.len();
+        if !(text[..at].ends_with(is_hebrew_letter) && text[end..].starts_with(is_hebrew_letter)) {
+            parts.push(&text[start..at]);
+            start = end;
+        }
+    }
+    parts.push(&text[start..]);
+    parts
 }
 
 #[cfg(test)]

@@ -17,14 +17,21 @@ const PROCLITICS: [&str; 28] = [
     "ה", "ו", "ב", "כ", "ל", "מ", "ש", "וה", "וב", "ול", "ומ", "וש", "שה", "שב", "של", "שמ", "מה", "ומה", "כש", "כשה",
 ];
 
+/// The Persian affixes that people often set apart with a space instead of a half-space, folded.
+const PERSIAN_PREFIXES: [&str; 2] = ["مي", "نمي"];
+const PERSIAN_SUFFIXES: [&str; 5] = ["ها", "هاي", "هايي", "تر", "ترين"];
+
+/// What keyboards offer for the Hebrew geresh and gershayim, folded.
+const GERESH_FORMS: [char; 4] = ['\'', '"', '“', '”'];
+
 /// Shorter terms have no stem, and shorter stems do not count: most would be unrelated words.
 const STEMMED_CHARS_MIN: usize = 4;
 const STEM_CHARS_MIN: usize = 2;
 
 /// The terms of some texts and then their variants, joined by spaces. The term `¶`, which no query has, keeps a phrase within one text.
 ///
-/// A variant is a word without its proclitic, or without its half-spaces. It only adds to the term as written, and a query has none, so a
-/// wrong guess cannot hide a message.
+/// A variant is a word without its proclitic, or written in one piece. It only adds to the term as written, so a wrong guess cannot hide
+/// a message.
 pub fn terms(texts: &[String]) -> String {
     let mut each = Vec::new();
     let mut variants = BTreeSet::new();
@@ -32,16 +39,54 @@ pub fn terms(texts: &[String]) -> String {
         let folded = fold(text);
         let terms = split(&folded);
         if !folded.is_ascii() {
-            variants.extend(terms.split(' ').flat_map(stems).map(str::to_owned));
-            let words = folded.split(|character| character != HALF_SPACE && !is_arabic_letter(character));
-            let compounds = words.filter(|word| word.contains(HALF_SPACE));
-            variants.extend(compounds.map(|word| split(&word.replace(HALF_SPACE, ""))));
+            add_variants(&folded, &terms, &mut variants);
         }
         each.push(terms);
     }
     each.extend(variants);
     each.retain(|terms| !terms.is_empty());
     each.join(" ¶ ")
+}
+
+fn add_variants(folded: &str, terms: &str, variants: &mut BTreeSet<String>) {
+    for term in terms.split(' ') {
+        for (proclitic, stem) in stems(term) {
+            variants.insert(stem.to_owned());
+            if proclitic != "ال" && proclitic.starts_with(is_arabic_letter) {
+                variants.insert(format!("ال{stem}"));
+            }
+            // This form also absorbs the first letter of a word that begins with lam.
+            if proclitic.ends_with("لل") {
+                variants.insert(format!("الل{stem}"));
+            }
+        }
+    }
+    for (first, second) in terms.split(' ').zip(terms.split(' ').skip(1)) {
+        if PERSIAN_PREFIXES.contains(&first) || PERSIAN_SUFFIXES.contains(&second) {
+            variants.extend(joined(&format!("{first}{HALF_SPACE}{second}")));
+        }
+    }
+    let words = folded.split(|character| !is_in_compound(character));
+    variants.extend(words.filter_map(joined));
+    let words = folded.split(|character| !is_hebrew_letter(character) && !GERESH_FORMS.contains(&character));
+    for word in words.filter(|word| word.contains(GERESH_FORMS)).map(split) {
+        variants.extend(stems(&word).map(|(_, stem)| stem.trim_start().to_owned()));
+    }
+}
+
+/// The single term of a folded word without its half-spaces, if it has some and is otherwise of Arabic letters.
+pub(crate) fn joined(word: &str) -> Option<String> {
+    let is_compound = word.contains(HALF_SPACE) && word.chars().all(is_in_compound);
+    is_compound.then(|| split(&word.replace(HALF_SPACE, "")))
+}
+
+fn is_in_compound(character: char) -> bool {
+    character == HALF_SPACE || is_arabic_letter(character)
+}
+
+/// A Hebrew letter, or its vowel point.
+pub(crate) fn is_hebrew_letter(character: char) -> bool {
+    matches!(character, '\u{5b0}'..='\u{5ea}') && character.is_alphabetic()
 }
 
 /// The terms of one text, joined by spaces, without variants.
@@ -87,15 +132,16 @@ fn split(folded: &str) -> String {
     terms
 }
 
-/// A term without each proclitic that it may begin with.
-fn stems(term: &str) -> impl Iterator<Item = &str> {
-    let may_have_stem = term.starts_with(|first| matches!(first, '\u{5d0}'..='\u{6ff}'))
-        && term.chars().count() >= STEMMED_CHARS_MIN;
+/// Each proclitic that a word may begin with, and the rest. The word is one term, or the terms around a geresh.
+fn stems(word: &str) -> impl Iterator<Item = (&str, &str)> {
+    let letters = |text: &str| text.chars().filter(|character| *character != ' ').count();
+    let may_have_stem =
+        word.starts_with(|first| matches!(first, '\u{5d0}'..='\u{6ff}')) && letters(word) >= STEMMED_CHARS_MIN;
     let proclitics = if may_have_stem { PROCLITICS.as_slice() } else { &[] };
     let stems = proclitics
         .iter()
-        .filter_map(|proclitic| term.strip_prefix(proclitic));
-    stems.filter(|stem| stem.chars().count() >= STEM_CHARS_MIN)
+        .filter_map(move |proclitic| Some((*proclitic, word.strip_prefix(proclitic)?)));
+    stems.filter(move |(_, stem)| letters(stem) >= STEM_CHARS_MIN)
 }
 
 /// Whether a character is a term of its own: an emoji, or a letter of a script that needs a dictionary to find its words.

@@ -13,6 +13,14 @@ const FOLDED = new Map(
 );
 /** The Persian half-space. */
 const HALF_SPACE = /(?<=[\u0620-\u06ff])\u200c/g;
+/** A single word with half-spaces. A query stands for its joined form. */
+const COMPOUND = /^[^\p{L}\p{N}]*(?:(?=[\p{L}\p{M}])[\u0600-\u06ff]|\u200c)+[^\p{L}\p{N}]*$/u;
+/** Two terms of which one is a Persian affix. */
+const AFFIXED = /^ن?مي | (ها|هاي|هايي|تر|ترين)$/;
+/** A quote, unless it is between two Hebrew letters, where it stands for the gershayim. */
+const QUOTE = /(?<![\u05b0-\u05bd\u05c1\u05c2\u05d0-\u05ea])["“”„＂]|["“”„＂](?![\u05d0-\u05ea])/;
+/** A Hebrew letter and a geresh or gershayim. */
+const GERESH = /^[\u05b0-\u05ea]['"‘’“”\u05f3\u05f4]/;
 /** The forms of the Arabic article, and the particles that Hebrew joins to a word. */
 const PROCLITICS = 'ال وال بال كال فال لل ولل وبال ה ו ב כ ל מ ש וה וב ול ומ וש שה שב של שמ מה ומה כש כשה'.split(' ');
 /** The letters of scripts without spaces. Like emoji, each is a term of its own. */
@@ -58,10 +66,12 @@ function fold(text: string): string {
     .normalize();
 }
 
-/** A term, and the term without each proclitic that it may begin with. */
-const formsOf = (term: string): string[] => [
+/** A term, and the term without each proclitic that it may begin with, or with the bare Arabic article. `more` letters follow a geresh. */
+const formsOf = (term: string, more: number): string[] => [
   term,
-  ...PROCLITICS.filter((start) => term.startsWith(start) && term.length >= Math.max(4, start.length + 2)).map((start) => term.slice(start.length)),
+  ...PROCLITICS.filter((start) => term.startsWith(start) && term.length + more >= Math.max(4, start.length + 2)).flatMap((start) =>
+    ['', ...(start.endsWith('ل') ? ['ال'] : []), ...(start.endsWith('لل') ? ['الل'] : [])].map((article) => article + term.slice(start.length)),
+  ),
 ];
 
 /** The term `·` stands for punctuation between two singles. */
@@ -88,10 +98,10 @@ function termsOf(text: string, splitsHalfSpaces = true): Term[] {
 }
 
 export function patternsOf(query: string): Pattern[] {
-  return query.split(/["“”„＂]/).flatMap((part, index) => {
+  return query.split(QUOTE).flatMap((part, index) => {
     const isQuoted = index % 2 === 1;
     return (isQuoted ? [part] : part.split(/\s+/)).flatMap((word) => {
-      const terms = termsOf(word).map(({ text }) => text);
+      const terms = termsOf(word, !COMPOUND.test(word)).map(({ text }) => text);
       const prefix = !isQuoted && /[*＊]$/.test(word) && !isSingle(terms.at(-1) ?? '') ? terms.splice(-1) : [];
       return [terms, prefix].filter((group) => group.length > 0).map((group) => ({ terms: group, isPrefix: group === prefix }));
     });
@@ -108,11 +118,16 @@ export const asTyped = (query: string): string => (/[\p{L}\p{N}\p{M}]$/u.test(qu
 export function matchesIn(text: string, patterns: readonly Pattern[]): Span[] {
   const readings = patterns.length > 0 ? [termsOf(text)] : [];
   if (text.includes('\u200c')) readings.push(termsOf(text, false));
+  for (const [index, second] of readings[0]?.entries() ?? []) {
+    const first = readings[0]?.[index - 1];
+    if (first && AFFIXED.test(`${first.text} ${second.text}`)) readings.push([{ start: first.start, end: second.end, text: first.text + second.text }]);
+  }
   const found = readings.flatMap((all) =>
-    all.flatMap(({ start, text: first }, index) =>
+    all.flatMap(({ start, end, text: first }, index) =>
       patterns.flatMap(({ terms, isPrefix }) => {
+        const more = GERESH.test(text.slice(end - 1, end + 1)) ? (all[index + 1]?.text.length ?? 0) : 0;
         const isMatch = (term: string, offset: number): boolean =>
-          (terms[1] ? [all[index + offset]?.text ?? ''] : formsOf(first)).some((form) =>
+          (offset > 0 || (terms[1] && !more) ? [all[index + offset]?.text ?? ''] : formsOf(first, more)).some((form) =>
             isPrefix ? form.startsWith(term) : simplify(form) === simplify(term),
           );
         return terms.every(isMatch) ? { start, end: (all[index + terms.length - 1] as Term).end } : [];
