@@ -424,7 +424,7 @@ pub const THREAD_MENTIONS_EXAMINED_MAX: usize = 200;
 /// The users of expired threads that one retention pass removes from a channel, or examines.
 pub const EXPIRED_THREAD_USERS_MAX: usize = 256;
 
-/// The followers of threads that one read of list updates examines, in about five milliseconds. Beyond that, it notifies all members.
+/// The followers of threads that one read of list updates, or one retention pass, examines, in about five milliseconds. Beyond that, it notifies all members.
 pub const UPDATE_FOLLOWERS_MAX: usize = 5_000;
 
 /// The bound of [`THREAD_MENTIONS_EXAMINED_MAX`] over all of a user's roles and user groups.

@@ -4,25 +4,25 @@
 //! sender and the users whom it mentions; the counts of all other followers are computed when they are read. The users of a direct chat
 //! follow its threads without a record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::threads::ThreadUpdate;
-use throng_protocol::cluster::{direct_users, erased_user};
+use throng_protocol::cluster::{UpdateTarget, direct_users, erased_user};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
 use throng_protocol::model::StoredOptions;
 
 use super::admit::{NextEntry, require};
-use super::{ApplyContext, rights, target, thread, thread_mentions};
+use super::{ApplyContext, mention, rights, target, thread, thread_mentions};
 use crate::command::ThreadCommand;
-use crate::effect::Effects;
+use crate::effect::{Effects, ListChange};
 use crate::error::ApplyError;
 use crate::keys;
-use crate::limits::{EXPIRED_THREAD_USERS_MAX, THREAD_FOLLOWERS_NOTIFIED_MAX};
+use crate::limits::{EXPIRED_THREAD_USERS_MAX, THREAD_FOLLOWERS_NOTIFIED_MAX, UPDATE_FOLLOWERS_MAX};
 use crate::outcome::{EarlyExit, Outcome};
 use crate::record::{
-    EntryRecord, LogRecord, Record as _, ReplyRecord, TailRecord, UserThreadRecord, has_records, key_part,
-    read, read_present, scan_records,
+    ANY_USER, EntryRecord, LogRecord, Record as _, ReplyRecord, TailRecord, UserThreadRecord, has_records,
+    key_part, read, read_present, scan_records,
 };
 use crate::tombstone::is_erased;
 use crate::view::View;
@@ -154,8 +154,16 @@ pub(super) fn add_reply(
             users.entry(user).or_default();
         }
     }
+    // The reply mentions the earlier authors, unless they have blocked its sender or unfollowed.
+    let options = reply.qualities.as_deref();
+    let mentioned = options.map(|options| mention::named_users(options, &reply.sender, reply.sender_number));
     for (_, (user, _)) in thread::recipients(cx.view, thread.channel, thread.root)? {
-        users.entry(user).or_default().is_participant = true;
+        if mentioned
+            .as_ref()
+            .is_some_and(|mentioned| mentioned.contains_key(&user))
+        {
+            users.entry(user).or_default().is_participant = true;
+        }
     }
     for user in thread_mentions::named_users(reply) {
         users.entry(user).or_default().overrides_unfollow = true;
@@ -281,6 +289,47 @@ pub(super) fn erase_mention(
     if let Some(state) = message.state_of(view, user)? {
         message.remove_user(user, &state, effects);
     }
+    Ok(())
+}
+
+/// Makes the users whose threads change request them again, when a retention pass removes some replies.
+pub(super) fn announce_expiry(
+    view: &dyn View,
+    log: &LogRecord,
+    expired: &[(Seq, EntryRecord)],
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    // The journal covers capped groups.
+    if !effects.level().follows_threads() || log.capped {
+        return Ok(());
+    }
+    let mut marks = BTreeSet::new();
+    let mut last_expired = BTreeMap::new();
+    for (seq, entry) in expired {
+        last_expired.extend(thread_of(log, entry).map(|thread| (thread.root, *seq)));
+        marks.extend(thread_mentions::hashes(entry));
+    }
+    let channel = log.info.number;
+    let mut scanned = 0;
+    for (root, seq) in last_expired {
+        if scanned >= UPDATE_FOLLOWERS_MAX {
+            marks.insert(ANY_USER);
+            break;
+        }
+        let is_gone = thread::last_reply(view, channel, root)?.is_none_or(|(last, _)| last <= seq);
+        for (user, state) in (Thread { channel, root }).users(view, true)? {
+            scanned += 1;
+            if is_gone || state.read.max(state.since) < seq {
+                marks.insert(UpdateTarget::Named(user.as_str()).hash_users());
+            }
+        }
+    }
+    let change = match marks.first() {
+        None => return Ok(()),
+        Some(&ANY_USER) => ListChange::ForAll,
+        Some(_) => ListChange::For(marks.into_iter().collect()),
+    };
+    effects.list_changed(&log.info.app, &log.info.group, change);
     Ok(())
 }
 

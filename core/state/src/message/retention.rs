@@ -255,7 +255,9 @@ impl<'a> Log<'a> {
         let until = self.remove_side_records(&removable, effects)?;
         let removed = seqs(self.tail.oldest, until);
         let mut uncounted = RemovalBuffer::of(self.view, self.channel);
-        for (seq, entry) in removable.into_iter().take_while(|(seq, _)| *seq < until) {
+        removable.retain(|(seq, _)| *seq < until);
+        follow::announce_expiry(self.view, &self.record, &removable, effects)?;
+        for (seq, entry) in removable {
             if effects.level().counts_unread() {
                 self.tail.gone = entry.counted;
             }

@@ -13,7 +13,7 @@ use throng_state::limits::{THREADS_EXAMINED_MAX, THREADS_LISTED_MAX};
 use throng_state::query::removed_runs::RunSearch;
 use throng_state::query::{IndexQuery, PushMessages};
 use throng_state::testing::MapView;
-use throng_state::{Command, Reply, query};
+use throng_state::{Command, Effect, ListChange, Reply, query};
 
 use crate::changes::{change, command};
 use crate::reactions::{filled, publish, update};
@@ -318,6 +318,30 @@ fn a_removed_root_leads_to_its_replies_until_they_expire_with_their_followers() 
     appends(shard, &message(1, 2, "later"));
     run_sweeps(shard, NOW);
     assert_eq!((listed(shard), stored(shard)), (None, 0));
+}
+
+#[test]
+fn retention_notifies_the_followers_of_an_expired_reply() {
+    let shard = &mut with_roots(1);
+    send(shard, 2, 1, &[]);
+    appends(shard, &message(1, 2, "later"));
+    take(shard, retention_delivery(C, last_entries(1), 2));
+    let (channels, proposed_ms) = (vec![C], NOW);
+    let (_, effects) = shard.run(&Command::Message(MessageCommand::Sweep {
+        channels,
+        proposed_ms,
+    }));
+    let mark = UpdateTarget::Named(user(1).as_str()).hash_users();
+    let is_notice = |effect: &Effect| matches!(effect, Effect::Listed { change: ListChange::For(marks), .. } if marks.contains(&mark));
+    assert!(effects.iter().any(is_notice));
+}
+
+#[test]
+fn the_reply_of_a_blocked_user_does_not_make_the_blocker_follow() {
+    let (shard, mut blocked) = (&mut with_roots(1), reply(2, 1, 1));
+    options(&mut blocked).replying.blockers.push(UserNumber(1));
+    appends(shard, &blocked);
+    assert_eq!(first(shard, 1), None);
 }
 
 #[test]
