@@ -187,6 +187,11 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
         let locate = |text: &String| format!("{location}: {text}");
         file.notes.iter().map(locate).for_each(output::note);
         warnings.extend(file.warnings.iter().map(locate));
+        if file.has_unread_exceptions && args.exceptions.is_none() {
+            warnings.push(format!(
+                "{location}: the column of exceptions is ignored; to load it, also pass the file as --exceptions"
+            ));
+        }
         Ok(file.words)
     };
     let mut body = json!({"action": args.action, "words": read(&args.file, Contents::Words)?});

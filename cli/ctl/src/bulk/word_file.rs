@@ -33,6 +33,9 @@ const TOTALS: &str = "sum,count,subtotal,total count,total words,total result,su
 /// Labels that count only before a number, as in `共 4 个`.
 const COUNT_PREFIXES: [&str; 5] = ["共", "计", "計", "全", "총"];
 
+/// The first words of a footer, in lower case.
+const FOOTERS: [&str; 6] = ["exported", "generated", "printed", "created", "updated", "page"];
+
 /// Characters that separate the words of a file with a single line, besides the CSV delimiter.
 const SEPARATORS: [char; 4] = ['，', '、', '；', '|'];
 
@@ -65,8 +68,10 @@ pub struct WordFile {
     pub words: Vec<String>,
     /// The assumptions made, for the operator to check.
     pub notes: Vec<String>,
-    /// The rows that look like totals.
+    /// The rows that look like totals, and their footers.
     pub warnings: Vec<String>,
+    /// Whether another column than the one that was read has exceptions.
+    pub has_unread_exceptions: bool,
 }
 
 /// A non-empty row, with trimmed cells.
@@ -84,6 +89,10 @@ impl Row {
             .filter(|cell| !cell.is_empty())
     }
 
+    fn is_wide(&self) -> bool {
+        self.values().count() > 1
+    }
+
     /// Whether it is the label of a total, alone or with numbers: `Total`, `Summe;4` or `合计：4 个`.
     fn is_total(&self) -> bool {
         let mut values = self.values();
@@ -96,6 +105,16 @@ impl Row {
             || (has_number && COUNT_PREFIXES.contains(&label));
         is_label
             && values.all(|value| value.starts_with(char::is_numeric) || !value.contains(char::is_alphabetic))
+    }
+
+    /// Whether it is a remark such as `Exported by Ann`, or a single value with a date.
+    fn is_footer(&self) -> bool {
+        let first = self.values().next().unwrap_or_default().to_lowercase();
+        let label = first.split([' ', ':']).next().unwrap_or_default();
+        let numbers = first.split(|c: char| !c.is_ascii_digit()).map(str::len);
+        let digits: Vec<usize> = numbers.filter(|&digits| digits > 0).collect();
+        let is_date = |digits: &[usize]| matches!(digits, [4, 1..=2, 1..=2] | [1..=2, 1..=2, 4]);
+        FOOTERS.contains(&label) || (self.values().count() == 1 && digits.windows(3).any(is_date))
     }
 
     /// The start of its values, for a message.
@@ -161,16 +180,16 @@ impl WordFile {
         let cells = if args.lines || args.no_header {
             all_cells(&rows)
         } else {
-            while rows.len() > 1
-                && let Some(total) = rows.pop_if(|row| row.is_total())
-            {
-                file.warn_of_skipped_total(&total);
-            }
+            file.skip_totals(&mut rows);
             let mut cells = file.select(&rows, Heading::new(&rows, args, contents), location)?;
-            // A spreadsheet's total of a single column has no label.
+            // A spreadsheet's total of a single column has no label, or only a unit: `4` or `4 words`.
             let count = cells.len().saturating_sub(1);
-            if let Some((total, _)) = cells.pop_if(|(_, word)| count > 1 && *word == count.to_string()) {
-                file.warn_of_skipped_total(total);
+            let is_count = |word: &str| {
+                let unit = word.strip_prefix(&count.to_string());
+                count > 1 && unit.is_some_and(|unit| unit.is_empty() || Heading::Words.matches(unit))
+            };
+            if let Some((total, _)) = cells.pop_if(|(_, word)| is_count(word)) {
+                file.warn_of_skipped(total, "a total row");
             }
             cells
         };
@@ -200,10 +219,21 @@ impl WordFile {
         Ok(file)
     }
 
-    fn warn_of_skipped_total(&mut self, row: &Row) {
+    /// Removes the total rows at the end, and the footers below them. The first row always stays.
+    fn skip_totals(&mut self, rows: &mut Vec<Row>) {
+        let last = rows.iter().rposition(|row| !row.is_total() && !row.is_footer());
+        let Some(start) = (last.unwrap_or(0) + 1..rows.len()).find(|&at| rows[at].is_total()) else {
+            return;
+        };
+        for row in rows.drain(start..) {
+            self.warn_of_skipped(&row, if row.is_total() { "a total row" } else { "a footer" });
+        }
+    }
+
+    fn warn_of_skipped(&mut self, row: &Row, kind: &str) {
         let (line, text) = (row.line, row.excerpt());
         self.warnings.push(format!(
-            "line {line} is skipped as a total row: {text:?}; if it is a word, move it up"
+            "line {line} is skipped as {kind}: {text:?}; if it is a word, move it up"
         ));
     }
 
@@ -214,15 +244,11 @@ impl WordFile {
         heading: Heading<'_>,
         location: &str,
     ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
-        // In a table, a row with one value is a title.
-        let is_wide = |row: &Row| row.values().count() > 1;
-        let is_joint_header =
-            |row: &Row| is_wide(row) && row.values().any(|cell| Heading::Exceptions.matches(cell));
-        let is_table = rows.last().is_some_and(is_wide) || rows.iter().take(HEADER_ROWS).any(is_joint_header);
+        let is_table = is_table(rows, heading);
         let mut leading = rows.iter().take(HEADER_ROWS).enumerate();
         let found = leading.find_map(|(at, row)| {
             let index = row.cells.iter().position(|cell| heading.matches(cell))?;
-            (!is_table || is_wide(row)).then_some((at, index))
+            (!is_table || row.is_wide()).then_some((at, index))
         });
         let Some((at, index)) = found.filter(|_| rows.len() > 1) else {
             return self.without_header(rows, heading, location);
@@ -242,6 +268,11 @@ impl WordFile {
             let note = format!("line {} is skipped as {kind}: {:?}", row.line, row.excerpt());
             self.notes.push(note);
         }
+        let exceptions = header
+            .cells
+            .iter()
+            .position(|cell| Heading::Exceptions.matches(cell));
+        let exceptions = exceptions.filter(|&column| column != index);
         let mut cells = Vec::new();
         // Concatenated files repeat the header.
         for row in rows[at + 1..].iter().filter(|row| row.cells != header.cells) {
@@ -250,10 +281,13 @@ impl WordFile {
                 .iter()
                 .skip(header.cells.len())
                 .any(|cell| !cell.is_empty());
+            let exception = exceptions.and_then(|column| row.cells.get(column));
+            let has_exception = exception.is_some_and(|cell| !cell.is_empty());
+            self.has_unread_exceptions |= has_exception;
             match row.cells.get(index) {
                 Some(word) if !word.is_empty() && !is_split => cells.push((row, word.as_str())),
-                // In one table with the words, most rows have no exception.
-                _ if heading == Heading::Exceptions && !is_split => {}
+                // In one table with the words, a row may have only a word or only an exception.
+                _ if (heading == Heading::Exceptions || has_exception) && !is_split => {}
                 _ => {
                     let next = "correct the row; put a phrase that contains the separator in quotes";
                     return Err(row.error(
@@ -273,7 +307,7 @@ impl WordFile {
         heading: Heading<'_>,
         location: &str,
     ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
-        let wide = rows.iter().find(|row| row.values().count() > 1);
+        let wide = rows.iter().find(|row| row.is_wide());
         match (rows, wide) {
             ([], _) => Ok(Vec::new()),
             ([first, ..], _) if matches!(heading, Heading::Named(_)) => {
@@ -316,6 +350,16 @@ impl WordFile {
             }
         }
     }
+}
+
+/// Whether the file has several columns, so that a leading row with one value is a title.
+fn is_table(rows: &[Row], heading: Heading<'_>) -> bool {
+    let has_header = |heading: Heading<'_>| {
+        let mut leading = rows.iter().take(HEADER_ROWS);
+        leading.any(|row| row.is_wide() && row.values().any(|cell| heading.matches(cell)))
+    };
+    let ends_as_table = |last: &Row| last.is_wide() || (last.cells.len() > 1 && has_header(heading));
+    rows.last().is_some_and(ends_as_table) || has_header(Heading::Exceptions)
 }
 
 /// Whether the rows above the header at `at` are no words. Above a single column, that is one title with a gap that the words do not have.
@@ -439,6 +483,9 @@ mod tests {
             "Words\nspam\n傻瓜\n\u{feff}Words\nдурак\nbuy now\n",
             "Our list\n\n敏感词\nspam\n傻瓜\nдурак\nbuy now\n",
             "Words;;\nid;Word ;\n1;spam;\n2;傻瓜;\n3;дурак;\n4;\"buy now\";\n;;\n",
+            "Blocked words\nWord;Count\nspam;1\n傻瓜;\nдурак;2\nbuy now;\n",
+            "word,\nspam,ads\n傻瓜,\nдурак,\nbuy now,\n",
+            "word,exception\nspam,spammer\n傻瓜,\nдурак\nbuy now,\n,heckle\n",
             "sep=|\nword|kind\nspam|a\n傻瓜|b\nдурак|b\nbuy now|a\n",
             "word\tkind\nspam\ta, b\n傻瓜\tb\nдурак\tb\nbuy now\ta\n",
         ] {
@@ -464,7 +511,7 @@ mod tests {
         for (rows, totals) in [
             (
                 list,
-                "Total|\nTOTAL: 4 words|Total,4|Grand Total (4)|Итого\t4|合计：4|共 4 个|합계|4",
+                "Total|\nTOTAL: 4 words|Total,4|Grand Total (4)|Итого\t4|合计：4|共 4 个|합계|4|4 words",
             ),
             (
                 table,
@@ -477,12 +524,33 @@ mod tests {
                 assert!(file.warnings[0].contains("skipped as a total row"), "{total}");
             }
         }
-        for (text, lines) in [("spam\ntotal\nscam\n", false), ("spam\nscam\ntotal\n", true)] {
+        for footer in ["Exported 2027-01-04", "Stand: 4.1.2027", "Generated by Ann"] {
+            let file = read(
+                &format!("word,count\ndarn,1\nheck,2\nTotal,3\n{footer},\n"),
+                false,
+            );
+            assert_eq!(file.words, ["darn", "heck"], "{footer}");
+            assert!(file.warnings[0].contains("skipped as a total row"), "{footer}");
+            assert!(file.warnings[1].contains(footer), "{footer}");
+        }
+        for (text, lines) in [
+            ("spam\ntotal\nscam\n", false),
+            ("word,count\nspam,1\ntotal,1\nscam,\n", false),
+            ("spam\nscam\ntotal\n", true),
+        ] {
             let file = read(text, lines);
             assert_eq!(file.words.len(), 3);
             assert!(file.warnings[0].contains("but is loaded"), "{text}");
         }
-        for last in ["total loser,a", "total*,1", "共,1", "88,1", "total,insult"] {
+        for last in [
+            "total loser,a",
+            "total*,1",
+            "共,1",
+            "88,1",
+            "2 faced,1",
+            "page,1",
+            "total,insult",
+        ] {
             let file = read(&format!("word,kind\nspam,a\nscam,b\n{last}"), false);
             assert_eq!((file.words.len(), file.warnings.len()), (3, 0), "{last}");
         }
@@ -500,15 +568,24 @@ mod tests {
             "word,note\ndarning,\nばかり,common\n",
             "Begriff\ndarning\nばかり\nSumme\n",
             "Our list;\nBegriff;Exceptions\ndarn*;darning\nばか;ばかり\nspam;\nscam\n",
+            "word,exception\ndarn*,darning\n,ばかり\n",
         ] {
             assert_eq!(read(text).unwrap().words, ["darning", "ばかり"], "{text}");
         }
         assert!(read("").unwrap().words.is_empty());
+        for (text, expected) in [
+            ("Begriff,exception\n*heck*,\n,heckle\n", true),
+            ("Begriff,exception\n*heck*,\n", false),
+            ("Begriff,note\n*heck*,mild\n", false),
+        ] {
+            let file = WordFile::read(text.as_bytes(), &layout, Contents::Words, "words.csv").unwrap();
+            assert_eq!(file.has_unread_exceptions, expected, "{text}");
+        }
     }
 
     #[test]
     fn an_ambiguous_or_damaged_file_is_refused_with_its_cause() {
-        let files: [(&[u8], &str); 16] = [
+        let files: [(&[u8], &str); 17] = [
             // GBK and Windows-1251.
             (b"spam\n\xc9\xb5\xb9\xcf\n", "line 2\n next: save it as UTF-8"),
             (b"\xe4\xf3\xf0\xe0\xea\n", "neither UTF-8 nor UTF-16"),
@@ -518,6 +595,7 @@ mod tests {
             (b"word,kind\n", "only a header"),
             (b"spam,ads\nscam,fraud\n", "--column"),
             (b"word\nbuy, now\nspam\n", "more cells than the header"),
+            (b"word,exception,kind\nspam,,a\n,,b\n", "has no word"),
             (b"spam\nterm\nscam\n", "--no-header"),
             (b"spam\nscam\n\nphrase\nfraud\n", "--no-header"),
             (b"spam\n\nterm\n\nscam\n", "--no-header"),
