@@ -226,9 +226,12 @@ fn a_file_is_attached_and_saved_without_overwriting(town: Town<'_>) {
 fn threads_are_answered_followed_and_read_and_messages_pinned(town: Town<'_>) {
     let run = |user, lines| chat(town, user, "hall", lines).exits(0);
     run("ann", "lunch?\n");
-    run("bob", "/reply 1 yes\n/reply 2 at noon\n");
+    run("bob", "/mention ann /reply 1 yes\n/reply 2 at noon\n");
     let listed = run("ann", "/threads\n").stderr;
-    assert!(listed.contains("      2 threaded/hall thread 1\n"), "{listed}");
+    assert!(
+        listed.contains("      2 threaded/hall thread 1 (@1)\n"),
+        "{listed}"
+    );
     let read = run("ann", "/thread 1\n/threads\n/pin 1\n/pins\n/unpin 1\n/pins\n");
     let replies = read.stdout.matches("in thread 1]: at noon").count();
     assert!(

@@ -296,12 +296,14 @@ fn parse_message(command: &str, rest: &str) -> ParseResult {
     mention(mentions, message)
 }
 
-/// A message with mentions or, if the text starts with `/modify`, an edit that replaces the mentions.
+/// A message with mentions. If the text starts with `/reply` it is a reply, and with `/modify` an edit that replaces the mentions.
 fn mention(mentions: Mentions, text: String) -> ParseResult {
-    let Some(modify) = text.strip_prefix("/modify ") else {
+    let command = text.strip_prefix('/').and_then(|text| text.split_once(' '));
+    let Some((name @ ("modify" | "reply"), rest)) = command else {
         return Ok(Line::Mention(mentions, text));
     };
-    match parse_change("modify", modify)? {
+    match parse_change(name, rest)? {
+        Line::Thread(seq, Action::Reply(_, text)) => Ok(Line::Thread(seq, Action::Reply(mentions, text))),
         Line::Change(seq, Change::Modify { body, .. }) => {
             let mentions = Some(Box::new(mentions));
             Ok(Line::Change(seq, Change::Modify { body, mentions }))
@@ -337,7 +339,10 @@ fn parse_change(command: &str, rest: &str) -> ParseResult {
             Some(reason) => Ok(Line::Report(seq, reason)),
             None => Err(format!("{}; /help report lists the reasons", usage(command))),
         },
-        ("reply", false) => Ok(Line::Thread(seq, Action::Reply(plain_text(command, tail)?))),
+        ("reply", false) => Ok(Line::Thread(
+            seq,
+            Action::Reply(Mentions::default(), plain_text(command, tail)?),
+        )),
         ("thread", true) => Ok(Line::Thread(seq, Action::Show)),
         ("follow" | "unfollow", true) => Ok(Line::Thread(seq, Action::Follow(command == "follow"))),
         ("pin" | "unpin", true) => Ok(Line::Thread(seq, Action::Pin(command == "pin"))),

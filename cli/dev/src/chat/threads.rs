@@ -1,7 +1,8 @@
 //! The commands for threads and pinned messages.
 
 use throng_client::{
-    AnnotatedEntry, Class, Client, Code, Direction, OutgoingMessage, Position, RequestError, Seq, UserThread,
+    AnnotatedEntry, Class, Client, Code, Direction, Draft, Mentions, OutgoingMessage, Position, RequestError,
+    Seq, UserThread,
 };
 use tokio::time::timeout;
 
@@ -15,7 +16,7 @@ const REPLIES_MAX: u32 = 100;
 /// A command that takes the number of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Action {
-    Reply(String),
+    Reply(Mentions, String),
     /// Shows the thread, and marks it as read.
     Show,
     Follow(bool),
@@ -48,9 +49,10 @@ pub(super) async fn execute(
             client.unfollow_thread(group, channel, root).await?;
             format!("you do not follow thread {}", root.seq)
         }
-        Action::Reply(text) => {
+        Action::Reply(mentions, text) => {
             let root = root_of(client, room, target).await?;
-            let ack = client.reply(group, channel, root, OutgoingMessage::new(text));
+            let reply = OutgoingMessage::from(Draft::from(text).mentioning(mentions));
+            let ack = client.reply(group, channel, root, reply);
             return Ok(CommandResult::Stored(ack.await?.seq));
         }
         Action::Show => return show(client, room, root_of(client, room, target).await?).await,
