@@ -135,8 +135,8 @@ fn split(folded: &str) -> String {
 /// Each proclitic that a word may begin with, and the rest. The word is one term, or the terms around a geresh.
 fn stems(word: &str) -> impl Iterator<Item = (&str, &str)> {
     let letters = |text: &str| text.chars().filter(|character| *character != ' ').count();
-    let may_have_stem =
-        word.starts_with(|first| matches!(first, '\u{5d0}'..='\u{6ff}')) && letters(word) >= STEMMED_CHARS_MIN;
+    let may_have_stem = word.starts_with(|first| matches!(first, '\u{5d0}'..='\u{6ff}'))
+        && letters(word) >= STEMMED_CHARS_MIN;
     let proclitics = if may_have_stem { PROCLITICS.as_slice() } else { &[] };
     let stems = proclitics
         .iter()
