@@ -29,7 +29,7 @@ const ROLLED_BACK: [(Plane, &str); 12] = [
     (Plane::Message, "recalls, deletions and edits of messages"),
     (
         Plane::Message,
-        "new messages and reactions, and reports and their closing",
+        "new messages and reactions, follows and read positions of threads, and reports and their closing",
     ),
     (Plane::Session, "sign-outs and removals of devices"),
     (
