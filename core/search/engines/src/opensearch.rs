@@ -3,6 +3,8 @@
 //! An index has one primary shard, so a refresh never shows a watermark without the documents that were written before it. It stores no
 //! `_source`: every read is a search that returns sort values. Writes go through an alias with `require_alias`, so that they cannot
 //! auto-create a deleted index. OpenSearch reports many failures with status 200, so every response is checked for them.
+//!
+//! Lucene expands a prefix into all terms that begin with it, before any filter. So terms begin with a hash of their group.
 
 #[cfg(test)]
 mod tests;
@@ -18,21 +20,23 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use throng_http::{Client, Error as HttpError, Limits};
 use throng_protocol::cluster::search::Cursor;
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId, Ts};
-use throng_search::{Batch, Call, Candidate, Engine, EngineError, Lookup, Selection, Usage, terms};
+use throng_protocol::limits::SEARCH_PREFIX_CHARS_MIN;
+use throng_search::{Batch, Call, Candidate, Engine, EngineError, Lookup, Scope, Selection, Usage, terms};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use url::Url;
 
 /// The end of the alias. Change it with the mappings or the tokenizer.
-const FORMAT: &str = "v2";
+const FORMAT: &str = "v3";
 
 /// The timeout of a request, with all its parts. It is below `index.gc_deletes` (60 s), for which a deleted document's version fences an older batch.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The timeout of a purge, which may rewrite the whole index.
+/// The timeout of a purge, which may have to rewrite every segment.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
 
 /// How long one `purge` waits for its background task. It paces a caller's loop, and delays the next write only slightly.
@@ -41,10 +45,13 @@ const PURGE_STEP: Duration = Duration::from_millis(100);
 /// A filtered response has about 100 bytes per hit or bulk item. The error of an item may quote it.
 const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// The Base64 characters of a group's hash. Each term of a request repeats them, and a collision costs only time.
+const TAG_CHARS: usize = 5;
+
 /// The number of documents that one `trim` deletes.
 const TRIM_MAX: usize = 1_000;
 
-/// No request needs more, once it is split: a query of 1,000 channels has about 24 KiB, and so has a message in any ordinary script.
+/// No request needs more, once it is split: a query of 1,000 channels has about 26 KiB, and a message of ordinary text at most 30.
 const REQUEST_BYTES_MIN: usize = 32 * 1024;
 
 /// How long a size limit is remembered. It may be raised, or an outage may have looked like one.
@@ -300,8 +307,17 @@ impl Engine for OpenSearch {
     }
 
     fn write(&self, shard: ShardId, batch: Batch) -> Call<'_, ()> {
+        self.write_scoped(shard, batch, BTreeMap::new())
+    }
+
+    fn write_scoped(
+        &self,
+        shard: ShardId,
+        batch: Batch,
+        scopes: BTreeMap<ChannelNumber, Scope>,
+    ) -> Call<'_, ()> {
         Box::pin(async move {
-            let encoded = tokio::task::spawn_blocking(move || encode(&batch)).await;
+            let encoded = tokio::task::spawn_blocking(move || encode(&batch, &scopes)).await;
             let (documents, watermarks) = encoded.map_err(unavailable)?;
             self.bulk(shard, documents, false).await?;
             self.bulk(shard, watermarks, true).await
@@ -335,13 +351,19 @@ impl Engine for OpenSearch {
     }
 
     fn find(&self, shard: ShardId, lookup: Lookup) -> Call<'_, Vec<Candidate>> {
+        self.find_scoped(shard, lookup, Scope::default())
+    }
+
+    fn find_scoped(&self, shard: ShardId, lookup: Lookup, scope: Scope) -> Call<'_, Vec<Candidate>> {
         let candidate = |hit: &Value| -> Outcome<Candidate> {
             let (ts, channel) = (Ts(sort_value(hit, 0)?), ChannelNumber(sort_value(hit, 1)?));
             let (cursor, seq) = (Cursor { ts, channel }, Seq(sort_value(hit, 2)?));
             Ok(Candidate { cursor, seq })
         };
         Box::pin(async move {
-            let hits = self.search(shard, search_for(&lookup), lookup.timeout).await?;
+            let hits = self
+                .search(shard, search_for(&lookup, &scope), lookup.timeout)
+                .await?;
             hits.iter().map(candidate).collect()
         })
     }
@@ -398,6 +420,8 @@ fn definition(alias: &str, copies: u8) -> String {
         "number_of_shards": 1, "auto_expand_replicas": replicas, "replication.type": "DOCUMENT",
         // The defaults would skip segments with under 10 % of deletions, and keep soft deletes 12 hours for an absent replica.
         "merge.policy.expunge_deletes_allowed": 0, "soft_deletes.retention_lease.period": "10m",
+        // A purge rewrites each segment that has a deletion. The default is 5 GB.
+        "merge.policy.max_merged_segment": "128mb",
     });
     let properties = json!({
         "terms": {"type": "text", "analyzer": "whitespace", "norms": false},
@@ -415,16 +439,18 @@ fn required_copies(error: &EngineError) -> Option<u8> {
 }
 
 /// The bulk actions for a batch's documents, and those for its watermarks.
-fn encode(batch: &Batch) -> (Vec<String>, Vec<String>) {
+fn encode(batch: &Batch, scopes: &BTreeMap<ChannelNumber, Scope>) -> (Vec<String>, Vec<String>) {
     let (mut documents, mut watermarks) = (vec![marker(None)], vec![marker(None)]);
     for update in &batch.updates {
         let (channel, version) = (update.channel, batch.read_ms);
         if !update.replaced.is_empty() || !update.removed.is_empty() {
             documents[0] = marker(Some(version));
         }
+        let no_scope = Scope::default();
+        let scope = scopes.get(&channel).unwrap_or(&no_scope);
         for document in update.added.iter().chain(&update.replaced) {
             let fields = json!({
-                "terms": terms(&document.texts), "channel": long(channel.0), "seq": long(document.seq.0),
+                "terms": scoped(scope, &terms(&document.texts)), "channel": long(channel.0), "seq": long(document.seq.0),
                 "ts": long(document.ts.0), "sender": long(document.sender.0), "attachment": document.has_attachment,
             });
             documents.push(action(
@@ -476,7 +502,7 @@ fn halve_terms(action: &mut String) -> bool {
     true
 }
 
-fn search_for(lookup: &Lookup) -> Value {
+fn search_for(lookup: &Lookup, scope: &Scope) -> Value {
     let mut filter = vec![any_of("channel", &lookup.channels)];
     filter.push(range("ts", "gte", lookup.since.0));
     filter.extend(
@@ -490,15 +516,25 @@ fn search_for(lookup: &Lookup) -> Value {
             .then(|| json!({"term": {"attachment": true}})),
     );
     for phrase in &lookup.query.phrases {
-        filter.push(json!({"match_phrase": {"terms": phrase.join(" ")}}));
+        filter.push(json!({"match_phrase": {"terms": scoped(scope, &phrase.join(" "))}}));
     }
     for prefix in &lookup.query.prefixes {
-        filter.push(json!({"prefix": {"terms": prefix}}));
+        filter.push(json!({"prefix": {"terms": scoped(scope, prefix)}}));
     }
     let sort = json!([{"ts": "desc"}, {"channel": "desc"}, {"seq": "desc"}]);
     // No seq is below 0, so the message at the cursor is excluded.
     let after = [lookup.before.ts.0, lookup.before.channel.0, 0].map(long);
     json!({"query": {"bool": {"filter": filter}}, "size": lookup.limit, "sort": sort, "search_after": after})
+}
+
+/// Terms as the index stores them. Those too short for any prefix, such as Han characters, stay shared, which keeps requests small.
+fn scoped(scope: &Scope, terms: &str) -> String {
+    let hash = BASE64_STANDARD.encode(Sha256::digest(&scope.0));
+    let parts = terms.split(' ').flat_map(|term| {
+        let is_long = term.chars().count() >= SEARCH_PREFIX_CHARS_MIN;
+        [" ", if is_long { &hash[..TAG_CHARS] } else { "" }, term]
+    });
+    parts.skip(1).collect()
 }
 
 fn any_of(field: &str, channels: &[ChannelNumber]) -> Value {

@@ -58,7 +58,7 @@ fn limited(limit: usize, status: u16) -> impl Fn(&str) -> (u16, String) {
 
 /// Ten documents of 15 KB, and 1,000 deletions.
 fn large_batch() -> Batch {
-    let text = format!("first {} last", "word ".repeat(3_000));
+    let text = format!("first {} last", "to ".repeat(5_000));
     batch(1, |update| {
         update.added = (1..=10).map(|seq| document(seq, &text)).collect();
         update.removed = (11..=1_010).map(Seq).collect();
@@ -92,7 +92,7 @@ async fn a_request_above_a_size_limit_is_split_and_the_limit_is_remembered() {
                 .iter()
                 .all(|body| body.starts_with(r#"{"index":{"_id":"marker-"#))
         );
-        let counts = ["\"first ", " last\"", "\"delete\""].map(|it| accepted.concat().matches(it).count());
+        let counts = ["first ", "last\"", "\"delete\""].map(|it| accepted.concat().matches(it).count());
         assert_eq!(counts, [10, whole, 1_000], "{status} above {limit}");
         assert!(accepted.last().unwrap().contains("watermark-1"));
 
@@ -107,7 +107,7 @@ async fn an_outage_cuts_no_message_and_leaves_no_limit() {
     for status in [0, 502] {
         let (engine, bodies) = served_by(limited(0, status)).await;
         engine.write(SHARD, large_batch()).await.unwrap_err();
-        assert!(bodies.lock().iter().all(|body| body.contains(" last\"")));
+        assert!(bodies.lock().iter().all(|body| body.contains("last\"")));
         assert_eq!(*engine.size_limit.lock(), None);
     }
 }
@@ -121,11 +121,34 @@ async fn a_refusal_of_plain_http_suggests_tls() {
     }
 }
 
+#[tokio::test]
+async fn a_prefix_expands_to_no_term_of_another_group() {
+    let (engine, bodies) = served_by(limited(usize::MAX, 0)).await;
+    let scopes = ["own", "other"].map(|name| Scope(name.to_owned()));
+    for scope in &scopes {
+        let batch = batch(1, |update| update.added.push(document(1, "a xylophone")));
+        let scopes = BTreeMap::from([(ChannelNumber(1), scope.clone())]);
+        engine.write_scoped(SHARD, batch, scopes).await.unwrap();
+    }
+    let [own, _] = scopes;
+    // The server's response is none to a search.
+    let found = engine.find_scoped(SHARD, lookup("xyl* \"a xylophone\""), own);
+    found.await.unwrap_err();
+    let bodies = bodies.lock().concat();
+    let values = bodies.split("\"terms\":\"").skip(1);
+    let values: Vec<&str> = values.filter_map(|rest| rest.split('"').next()).collect();
+    let [own, other, phrase, prefix] = values[..] else {
+        panic!("{values:?}");
+    };
+    let expands_to = |terms: &str| terms.split(' ').any(|term| term.starts_with(prefix));
+    assert_eq!((phrase, expands_to(own), expands_to(other)), (own, true, false));
+}
+
 #[test]
 fn the_largest_query_needs_no_splitting() {
     let mut largest = lookup(&"\u{fdfa}".repeat(85));
     largest.channels = vec![ChannelNumber(1); throng_protocol::limits::SEARCH_CHANNELS_MAX];
-    assert!(search_for(&largest).to_string().len() < REQUEST_BYTES_MIN - 1_024);
+    assert!(search_for(&largest, &Scope::default()).to_string().len() < REQUEST_BYTES_MIN - 1_024);
 }
 
 #[tokio::test]
