@@ -1,4 +1,4 @@
-//! The engines of search: embedded SQLite FTS5, and OpenSearch.
+//! The engines of search: an embedded index in SQLite, and OpenSearch.
 
 mod opensearch;
 mod sqlite;

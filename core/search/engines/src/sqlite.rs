@@ -1,7 +1,12 @@
-//! The embedded engine: one SQLite FTS5 file per shard, on every replica. This module decides on which thread a call runs.
+//! The embedded engine: an inverted index in one SQLite file per shard, on every replica. This module decides on which thread a call runs.
 
+mod block;
 mod index;
+mod lookup;
+mod parts;
+mod segment;
 mod store;
+mod term;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +30,8 @@ const WRITES_QUEUED_MAX: usize = 16;
 const READERS_MAX: usize = 4;
 /// Added to the writer's nice value: indexing yields to acks, but does not starve on a busy node.
 const WRITER_NICE: i32 = 5;
+/// An index without writes for this long gets a checkpoint. Otherwise the next purge would have to copy up to 4 MB of their WAL.
+const IDLE_AFTER: Duration = Duration::from_secs(1);
 
 type Job = Box<dyn FnOnce(&Store) + Send>;
 
@@ -177,7 +184,7 @@ impl Engine for Sqlite {
             if batch.updates.iter().any(|update| !update.added.is_empty()) {
                 store.check_space(shard)?;
             }
-            store.write(shard, |db| index::write(db, &batch, &scopes))
+            store.write(shard, |db| index::write(db, &batch, &scopes, store.part_bytes))
         })
     }
 
@@ -190,15 +197,20 @@ impl Engine for Sqlite {
     }
 
     fn find_scoped(&self, shard: ShardId, lookup: Lookup, scope: Scope) -> Call<'_, Vec<Candidate>> {
-        Box::pin(self.query(shard, lookup.timeout, move |db| index::find(db, &lookup, &scope)))
+        Box::pin(self.query(shard, lookup.timeout, move |db| lookup::find(db, &lookup, &scope)))
     }
 
     fn purge(&self, shard: ShardId) -> Call<'_, bool> {
-        self.on_writer(move |store| store.write(shard, index::purge))
+        self.on_writer(move |store| store.write(shard, |db| index::purge(db, store.part_bytes)))
     }
 
     fn usage(&self, shard: ShardId) -> Call<'_, Usage> {
-        self.on_reader(move |store| store.read(shard, index::usage))
+        Box::pin(async move {
+            // The indexer calls this every few seconds, also when it has nothing to write.
+            self.on_writer(move |store| store.checkpoint(shard, IDLE_AFTER))
+                .await?;
+            self.on_reader(move |store| store.read(shard, index::usage)).await
+        })
     }
 
     fn destroy(&self, shard: ShardId) -> Call<'_, ()> {

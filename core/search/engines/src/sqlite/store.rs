@@ -5,13 +5,15 @@ use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 use throng_protocol::ids::ShardId;
 use throng_search::EngineError;
+use tokio::time::Instant;
 
-use super::{index, unavailable};
+use super::{index, parts, unavailable};
 
 /// The writer's open connections. Each has three file descriptors and a page cache.
 const CONNECTIONS_MAX: usize = 64;
@@ -26,10 +28,12 @@ pub(super) struct Store {
     directory: Option<PathBuf>,
     /// The bytes that must stay free on a disk of some size.
     pub reserve: fn(u64) -> u64,
+    /// The size at which a part is sealed.
+    pub part_bytes: i64,
     /// The files that were opened. The lock keeps a reader from pairing one database with the WAL of its successor.
     inodes: RwLock<Inodes>,
-    /// The writer's connections, from the least recently used.
-    connections: Mutex<Vec<(ShardId, Connection)>>,
+    /// The writer's connections, from the least recently used, with the time of that use.
+    connections: Mutex<Vec<(ShardId, Connection, Instant)>>,
 }
 
 impl Store {
@@ -37,6 +41,7 @@ impl Store {
         Self {
             directory,
             reserve: |size| (size / 10).min(RESERVE_BYTES_MAX),
+            part_bytes: parts::PART_BYTES,
             inodes: RwLock::default(),
             connections: Mutex::default(),
         }
@@ -53,7 +58,7 @@ impl Store {
     /// The shards that have any file, even if only a WAL is left.
     pub fn shards(&self) -> Result<Vec<ShardId>, EngineError> {
         let Some(directory) = &self.directory else {
-            return Ok(self.connections.lock().iter().map(|(shard, _)| *shard).collect());
+            return Ok(self.connections.lock().iter().map(|(shard, ..)| *shard).collect());
         };
         let mut shards = BTreeSet::new();
         for file in optional(fs::read_dir(directory))?.into_iter().flatten() {
@@ -71,7 +76,7 @@ impl Store {
                 let connection = Connection::open_in_memory().and_then(index::create);
                 self.connections
                     .lock()
-                    .push((shard, connection.map_err(classify)?));
+                    .push((shard, connection.map_err(classify)?, Instant::now()));
             }
             return Ok(create || exists);
         };
@@ -106,7 +111,7 @@ impl Store {
         work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, EngineError> {
         let mut connections = self.connections.lock();
-        let index = connections.iter().position(|(id, _)| *id == shard);
+        let index = connections.iter().position(|(id, ..)| *id == shard);
         let mut connection = index.map(|index| connections.remove(index).1);
         if let Some(path) = self.path(shard) {
             verify(&self.inodes.read(), shard, &path)?;
@@ -119,8 +124,18 @@ impl Store {
         }
         let connection = connection.ok_or_else(|| lost_error("it does not exist"))?;
         let result = index::with_write_cache(&connection, work);
-        connections.push((shard, connection));
+        connections.push((shard, connection, Instant::now()));
         result.map_err(classify)
+    }
+
+    /// Checkpoints an index that has had no write for `idle`. Closing a connection does so too.
+    pub fn checkpoint(&self, shard: ShardId, idle: Duration) -> Result<(), EngineError> {
+        match self.connections.lock().iter().find(|(id, ..)| *id == shard) {
+            Some((_, connection, used)) if !self.is_in_memory() && used.elapsed() >= idle => {
+                index::checkpoint(connection).map_err(classify)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Each read has its own connection, so readers hold no memory between calls, and an interrupt cannot reach another query.
@@ -154,7 +169,7 @@ impl Store {
     }
 
     pub fn destroy(&self, shard: ShardId) -> Result<(), EngineError> {
-        self.connections.lock().retain(|(id, _)| *id != shard);
+        self.connections.lock().retain(|(id, ..)| *id != shard);
         if let Some(path) = self.path(shard) {
             let mut inodes = self.inodes.write();
             for extension in ["sqlite", "sqlite-wal", "sqlite-shm", "sqlite-journal"] {

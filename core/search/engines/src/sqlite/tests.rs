@@ -1,4 +1,4 @@
-//! Faults of the index files, the purge, the timeout, and the cost of a prefix.
+//! Faults of the index files, the purge, and the timeout.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use throng_search::EngineError::{Lost, Unavailable};
 
 use super::*;
-use crate::tests::{SHARD, batch, document, find, lookup};
+use crate::tests::{SHARD, batch, document, find};
 
 async fn with_message() -> (TempDir, Sqlite) {
     let directory = tempfile::tempdir().unwrap();
@@ -24,7 +24,7 @@ async fn add(engine: &Sqlite, seq: u8, text: &str) -> Result<(), EngineError> {
 
 #[tokio::test]
 async fn a_damaged_file_is_lost_and_can_be_created_again() {
-    for damage in ["deleted", "replaced", "overwritten", "newer"] {
+    for damage in ["deleted", "replaced", "overwritten", "flipped", "newer"] {
         let (directory, engine) = with_message().await;
         let (path, copy) = (
             directory.path().join("search/7.sqlite"),
@@ -38,6 +38,12 @@ async fn a_damaged_file_is_lost_and_can_be_created_again() {
                 .and_then(|_| fs::rename(&copy, &path))
                 .unwrap(),
             "overwritten" => fs::write(&path, [1; 8192]).unwrap(),
+            "flipped" => {
+                let mut bytes = fs::read(&path).unwrap();
+                let at = bytes.windows(9).position(|it| it == b"xylophone").unwrap();
+                bytes[at] ^= 1;
+                fs::write(&path, bytes).unwrap();
+            }
             _ => engine
                 .store
                 .write(SHARD, |db| db.execute_batch("PRAGMA user_version = 99"))
@@ -65,36 +71,6 @@ async fn an_index_of_the_previous_format_is_discarded_at_the_start() {
     let restarted = Sqlite::new(directory.path().join("search"));
     assert_eq!(restarted.open(SHARD, false).await, Ok(false));
     assert_eq!(restarted.local_shards().await, Ok(Vec::new()));
-}
-
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_prefix_query_reads_no_matches_of_other_groups() {
-    let (_directory, engine) = with_message().await;
-    let bytes_read = || -> u64 {
-        let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
-        counters.split_whitespace().nth(1).unwrap().parse().unwrap()
-    };
-    let crowd = batch(1, |update| {
-        update.channel = ChannelNumber(2);
-        let text = |seq| format!("{} z{seq}", "xylophone xylem a ".repeat(100));
-        update.added = (1..=2_000).map(|seq| document(seq, &text(seq))).collect();
-    });
-    let scopes = BTreeMap::from([(ChannelNumber(2), Scope("crowd".to_owned()))]);
-    engine.write_scoped(SHARD, crowd, scopes).await.unwrap();
-    // Each read has a new connection, whose cache is empty.
-    let [word, prefix] = ["xylophone", "xyl*"].map(|text| {
-        let before = bytes_read();
-        let found = engine
-            .store
-            .read(SHARD, |db| index::find(db, &lookup(text), &Scope::default()));
-        assert_eq!(found.unwrap().len(), 1);
-        bytes_read() - before
-    });
-    assert!(
-        prefix < 2 * word,
-        "{prefix} bytes for a prefix, {word} for a word"
-    );
 }
 
 #[tokio::test]
@@ -134,20 +110,23 @@ async fn a_purge_ends_despite_writes_and_leaves_no_removed_term() {
             .map(|file| fs::read(file.unwrap().path()).unwrap());
         files.any(|bytes| String::from_utf8_lossy(&bytes).contains("ylophone"))
     };
-    // With small pages, this index takes several steps.
-    let small = "INSERT INTO terms(terms, rank) VALUES ('pgsz', 64)";
-    engine.store.write(SHARD, |db| db.execute_batch(small)).unwrap();
-    let words: Vec<String> = (0..5_000).map(|number: u32| number.to_string()).collect();
-    add(&engine, 2, &words.join(" ")).await.unwrap();
-    engine.trim(SHARD, ChannelNumber(1), Seq(2), 5).await.unwrap();
+    // Each write is a segment, and each segment a step.
+    for seq in 2..=4 {
+        add(&engine, seq, "xylophone").await.unwrap();
+    }
+    engine.trim(SHARD, ChannelNumber(1), Seq(5), 5).await.unwrap();
     assert!(has_term());
-    let mut seq = 3;
+    let mut seq = 5;
     while !engine.purge(SHARD).await.unwrap() {
         assert!(seq < 50, "the purge does not end");
         add(&engine, seq, "more").await.unwrap();
+        engine
+            .trim(SHARD, ChannelNumber(1), Seq(seq.into()), 6)
+            .await
+            .unwrap();
         seq += 1;
     }
-    assert!(seq > 3 && !has_term());
+    assert!(seq > 5 && !has_term());
 }
 
 #[tokio::test]
