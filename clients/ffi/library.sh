@@ -37,7 +37,7 @@ x86_64-unknown-linux-gnu) [ -x "$(rustc --print sysroot)/lib/rustlib/x86_64-unkn
 esac
 kind=cdylib
 case $target in *-apple-*) kind=staticlib ;; esac
-# Only the server needs full-text search, and the blob interface on which it is built.
+# The store needs neither full-text search nor the blob interface on which it is built.
 LIBSQLITE3_FLAGS="$(sed -n 's/^LIBSQLITE3_FLAGS = "\(.*\)"$/\1/p' ../../.cargo/config.toml) -USQLITE_ENABLE_FTS5 -DSQLITE_OMIT_INCRBLOB"
 # SQLite uses neither memory-mapped reads nor sorter threads unless asked to, and the store never asks.
 export LIBSQLITE3_FLAGS="$LIBSQLITE3_FLAGS -DSQLITE_MAX_MMAP_SIZE=0 -DSQLITE_MAX_WORKER_THREADS=0"
