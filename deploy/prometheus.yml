@@ -204,7 +204,7 @@ groups:
           severity: warning
         annotations:
           summary: "the store of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its size limit"
-          description: "Shorten retention or delete channels: a store holds at most 1 TiB."
+          description: "Raise storage.map_bytes if it is set, and restart the node. It stops serving when the store reaches the limit."
       - alert: ThrongBackupOld
         expr: |-
           time() - (max by (job) (throng_core_last_backup_timestamp_seconds) > 0) > 26 * 3600

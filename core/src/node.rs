@@ -130,7 +130,7 @@ impl CoreNode {
         Box::pin(async move {
             config.check().map_err(CoreError::Config)?;
             let tls = start::load_tls(&config)?;
-            let store = start::open_store(&config).await?;
+            let store = start::open_store(&config, &settings).await?;
             let endpoint = ClusterEndpoint::bind(config.listen, &tls)?;
             let observe = match config.observe {
                 Some(address) if observe.is_none() => Some(start::bind_http(address).await?),

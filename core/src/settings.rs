@@ -27,6 +27,9 @@ const TIMING_MS_MAX: u64 = 60_000;
 /// Smallest size limit of a log: one replication read. A follower that lags by less would need a snapshot.
 const LOG_BYTES_MIN: u64 = 1024 * 1024;
 
+/// The minimum size limit of the store, in MiB: enough to hold an empty cluster.
+pub(crate) const STORE_MIB_MIN: usize = 4;
+
 /// Lowest rate of snapshot transfers: a chunk takes 4 s, well below the time after which a transfer counts as stalled.
 const SNAPSHOT_RATE_MIN: u64 = 64 * 1024;
 
@@ -77,7 +80,7 @@ settings! {
         /// Leader placement. Use the same values on all nodes. Every message goes through the leader of its shard, so place
         /// leaders near most users.
         leaders: LeaderSettings = LeaderSettings::default();
-        /// Raft log compaction and the integrity check of the store.
+        /// Raft log compaction, and the size limit and integrity check of the store.
         storage: StorageSettings = StorageSettings::default();
         /// Limits for groups whose app has set none through the Server API. An unset limit is the protocol's maximum, which is also
         /// the example value. Use the same values on all nodes. A change reaches a group within minutes, as grants are renewed.
@@ -202,7 +205,7 @@ settings! {
 }
 
 settings! {
-    /// Raft log compaction and the integrity check of the store.
+    /// Raft log compaction, and the size limit and integrity check of the store.
     #[non_exhaustive]
     pub struct StorageSettings {
         /// Number of log entries of a shard between snapshots.
@@ -222,6 +225,12 @@ settings! {
         log_hold_max_bytes: u64 = 1024 * 1024 * 1024 => Live;
         /// Rate at which this node receives snapshots, in bytes per second, at least 64 KiB. It receives one at a time.
         snapshot_bytes_per_second: u64 = 64 * 1024 * 1024 => Live;
+        /// Size of the store's memory map, in bytes, at least 4 MiB. It reserves address space, not memory or disk space. The node stops
+        /// serving when its store reaches this size.
+        ///
+        /// Unset: the store's size at startup plus 1 to 32 TiB, enough to fill its file system twice. If the address space
+        /// is too small for that, the node takes about a quarter of what fits.
+        map_bytes: Option<u64> = None => Restart, commented(1_u64 << 38);
         /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
         check: bool = true => Restart;
     }
@@ -373,7 +382,9 @@ impl CoreSettings {
 
 impl StorageSettings {
     fn check_sizes(&self) -> Result<(), String> {
+        let map_min = (STORE_MIB_MIN as u64) << 20;
         for (key, value, min) in [
+            ("map_bytes", self.map_bytes.unwrap_or(map_min), map_min),
             ("log_max_bytes", self.log_max_bytes, LOG_BYTES_MIN),
             ("log_hold_max_bytes", self.log_hold_max_bytes, LOG_BYTES_MIN),
             (

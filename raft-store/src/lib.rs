@@ -124,5 +124,5 @@ pub use state::UNFLUSHED_BYTES_MAX;
 pub use state::digest::DigestOutcome;
 pub use store::dir::OpenError;
 pub use store::keys::STATE_KEY_BYTES_MAX;
-pub use store::metrics::StoreMetrics;
+pub use store::metrics::{StoreMetrics, StoreSpace};
 pub use store::{Batch, FailureKind, Store, StoreFailure, Table};

@@ -7,6 +7,7 @@ mod checkpoint;
 pub mod closed;
 mod disk_full;
 pub(crate) mod export;
+mod map;
 mod packing;
 pub(crate) mod pages;
 pub(crate) mod read_only;
@@ -38,9 +39,12 @@ use crate::wal;
 use checkpoint::{Disk, DiskWriter};
 use wal_position::WalPosition;
 
-/// The default size of the memory map. It reserves only address space; the file grows with its contents. It is large enough never to
-/// need a resize, which would be unsafe with concurrent readers.
+/// The least room for growth that [`MAP_AUTO`] gives a store, unless the address space is too small.
 pub const MAP_BYTES: usize = 1 << 40;
+
+/// As the size of the memory map, selects one that lets the store fill its file system, as far as the address space allows.
+#[doc(hidden)]
+pub const MAP_AUTO: usize = 0;
 
 /// The maximum number of concurrent read transactions. LMDB's default of 126 is below the size of a runtime's blocking thread pool.
 pub const READERS_MAX: u32 = 1024;
@@ -128,7 +132,7 @@ impl fmt::Debug for HeedStore {
 
 impl HeedStore {
     /// Opens or creates the store in `dir` without an integrity check, so corruption is detected only when it is read, if at all.
-    /// `map_bytes` limits the size of the store; [`MAP_BYTES`] is the usual value.
+    /// `map_bytes` limits the size of the store; [`MAP_AUTO`] is the usual value.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
         Self::open_with(dir, map_bytes, |_| Ok(()))
     }
@@ -145,9 +149,9 @@ impl HeedStore {
         if data.try_exists().map_err(io_error)? {
             check(dir)?
         } else {
-            create(dir, &data, map_bytes)?
+            create(dir, &data)?
         }
-        let env = open_env(&data, map_bytes).map_err(|error| open_error(&data, &error))?;
+        let env = map::open(&data, map_bytes)?;
         let tables = open_tables(&env).map_err(|error| open_error(&data, &error))?;
         if directory.level() >= WAL_FORMAT {
             replay_wal(dir, &env, &tables)?;
@@ -194,7 +198,7 @@ fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), 
 
 /// Creates an empty environment under a temporary name, and renames it once it is durable. LMDB writes its initial meta pages without
 /// an fsync, so a power cut before the first commit could leave them zeroed, and the file could never be opened again.
-fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
+fn create(dir: &Path, data: &Path) -> Result<(), OpenError> {
     let io_error = |error| OpenError::io(dir, error);
     let temporary = dir.join("data.new");
     match fs::remove_dir_all(&temporary) {
@@ -202,7 +206,7 @@ fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
         _ => fs::create_dir(&temporary).map_err(io_error)?,
     }
     let heed_error = |error| open_error(&temporary, &error);
-    let env = open_env(&temporary, map_bytes).map_err(heed_error)?;
+    let env = open_env(&temporary, map::HEADROOM_MIN).map_err(heed_error)?;
     // The first commit fsyncs the whole file, including the initial meta pages.
     open_tables(&env).map_err(heed_error)?;
     env.prepare_for_closing().wait();
@@ -253,7 +257,7 @@ fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
 /// Classifies an LMDB error.
 fn failure(error: &heed::Error) -> StoreFailure {
     let kind = match error {
-        heed::Error::Mdb(MdbError::MapFull) => FailureKind::Full,
+        heed::Error::Mdb(MdbError::MapFull) => return StoreFailure::new(FailureKind::Full, map::FULL),
         heed::Error::Mdb(
             MdbError::PageNotFound
             | MdbError::Corrupted
@@ -269,10 +273,14 @@ fn failure(error: &heed::Error) -> StoreFailure {
     StoreFailure::new(kind, error.to_string())
 }
 
-/// Converts an error from opening an environment, and reports a full disk as such.
+/// Converts an error from opening an environment, and reports a full disk or map as such.
 fn open_error(data: &Path, error: &heed::Error) -> OpenError {
     match disk_full::cause(error, data) {
         Some(cause) => OpenError::io(data, cause),
+        None if matches!(error, heed::Error::Mdb(MdbError::MapFull)) => OpenError::Lmdb {
+            path: data.to_owned(),
+            reason: map::FULL.to_owned(),
+        },
         None => OpenError::heed(data, error),
     }
 }

@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, watch};
 use crate::backup::BackupStream;
 #[cfg(doc)]
 use crate::lmdb::closed::ClosedStore;
-use crate::lmdb::{HeedStore, MAP_BYTES};
+use crate::lmdb::{HeedStore, MAP_AUTO};
 use crate::log::LogStore;
 use crate::log::lineages::Lineages;
 use crate::raft::health::{CorruptionSender, Health};
@@ -38,13 +38,13 @@ const BACKUPS_MAX: usize = 1;
 
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
-    /// The size of the memory map, which limits the size of the store. A node takes it from its `storage.mib_max` setting.
+    /// The size of the memory map, which limits the size of the store. The default is [`MAP_AUTO`].
     pub map_bytes: usize,
 }
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        Self { map_bytes: MAP_BYTES }
+        Self { map_bytes: MAP_AUTO }
     }
 }
 

@@ -12,17 +12,14 @@ use throng_protocol::cluster::GroupLimits;
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::{ClusterMap, FIRST_MAP, NodeInfo, Plane};
 use throng_protocol::sort;
-use throng_raft_store::heed_store::MAP_BYTES;
+use throng_raft_store::heed_store::{MAP_AUTO, MAP_BYTES};
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
 use crate::cluster::leader_placement::Leaders;
-use crate::settings::{CoreSettings, InitialShards, StorageSettings, Timings};
+use crate::settings::{CoreSettings, InitialShards, STORE_MIB_MIN, StorageSettings, Timings};
 use crate::text::{LISTED_MAX, list};
 
 const MIB: usize = 1024 * 1024;
-
-/// The minimum size limit of the store, in MiB: enough to hold an empty cluster.
-const STORE_MIB_MIN: usize = 4;
 
 /// The configuration of a core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,8 +83,7 @@ fn clients_create_groups() -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Storage {
-    /// Maximum size of the store, in MiB. When it is full, the node stops serving. The default of 1 TiB reserves address space, not
-    /// disk space.
+    /// Maximum size of the store, in MiB, unless [`StorageSettings::map_bytes`] is set. The default value selects the automatic size.
     pub mib_max: usize,
     /// See [`StorageSettings::snapshot_every`].
     pub snapshot_every: u64,
@@ -156,9 +152,13 @@ impl CoreConfig {
         self
     }
 
-    /// Maximum size of the store, in bytes.
-    pub(crate) fn store_bytes_max(&self) -> usize {
-        self.storage.mib_max.saturating_mul(MIB)
+    /// The size of the store's memory map, in whole MiB.
+    pub(crate) fn map_bytes(&self, settings: &StorageSettings) -> usize {
+        match settings.map_bytes {
+            Some(bytes) => usize::try_from(bytes).unwrap_or(usize::MAX) / MIB * MIB,
+            None if self.storage.mib_max == Storage::default().mib_max => MAP_AUTO,
+            None => self.storage.mib_max.saturating_mul(MIB),
+        }
     }
 
     /// The election and snapshot parameters of each Raft group.

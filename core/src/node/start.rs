@@ -222,7 +222,8 @@ impl CoreNode {
         if let Some(listener) = observe {
             let metrics = Metrics::new(self.cluster.counters().clone());
             metrics.identify(config.id, config.leaders.regions.get(&config.id));
-            metrics.storage.set_limit(config.store_bytes_max());
+            let space = *self.cluster.shards.store().metrics().space.lock();
+            metrics.storage.set_limit(space.map_or(0, |space| space.map));
             let mut registry = metrics.registry();
             registry.register_collector(Box::new(PlacementMetrics(cluster())));
             let sources = HttpSources {
@@ -401,10 +402,10 @@ pub(super) fn load_tls(config: &CoreConfig) -> Result<ClusterTls, CoreError> {
     Ok(tls)
 }
 
-pub(super) async fn open_store(config: &CoreConfig) -> Result<NodeStore, CoreError> {
+pub(super) async fn open_store(config: &CoreConfig, settings: &CoreSettings) -> Result<NodeStore, CoreError> {
     let dir = config.data.join(STORE_DIR);
     let options = StoreOptions {
-        map_bytes: config.store_bytes_max(),
+        map_bytes: config.map_bytes(&settings.storage),
     };
     let opening = tokio::task::spawn_blocking(move || NodeStore::open(&dir, &options)).await;
     match opening {

@@ -118,7 +118,13 @@ impl Disk {
             dir,
         };
         disk.open_wal()?;
+        disk.measure_space();
         Ok(disk)
+    }
+
+    fn measure_space(&self) {
+        let space = super::map::space(&self.env);
+        *self.metrics.space.lock() = Some(space);
     }
 
     /// Opens the WAL if the directory's format allows one. Everything must be checkpointed.
@@ -402,6 +408,7 @@ impl Disk {
             self.metrics.checkpoints.finish();
             committed
         });
+        self.measure_space();
         committed.map_err(|error| match disk_full::cause(&error, self.env.path()) {
             Some(cause) => disk_full::failure(&cause),
             None => failure(&error),

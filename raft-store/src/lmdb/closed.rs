@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 #[doc(hidden)]
 pub use crate::compat::lmdb_closed::*;
+use crate::lmdb::map;
 use crate::lmdb::pages::{self, Corruption};
 use crate::lmdb::wal_position::WalPosition;
 use crate::store::dir::{self, OpenError};
@@ -33,8 +34,7 @@ impl ClosedStore {
 
     /// The size of LMDB's data file, or 0 if it is unknown.
     pub fn bytes(&self) -> u64 {
-        let file = self.dir.join(dir::DATA).join(pages::FILE);
-        file.metadata().map_or(0, |file| file.len())
+        map::file_bytes(&self.dir.join(dir::DATA))
     }
 
     /// Runs the full integrity check, and returns the corruption that it finds.

@@ -246,6 +246,7 @@ fn meta_page(number: u64, main: &Tree, last: u64) -> Vec<u8> {
         &VERSION.to_ne_bytes(),
         // No fixed address of the map.
         &[0; 8],
+        // The size of the map. LMDB raises it to that of the file.
         &(MAP_BYTES as u64).to_ne_bytes(),
         // The tree of free pages also holds the page size.
         &tree_bytes(&Tree::EMPTY, PAGE_BYTES as u32, NUMBER_KEYS),

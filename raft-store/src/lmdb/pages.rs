@@ -14,7 +14,6 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use crate::lmdb::MAP_BYTES;
 use crate::lmdb::wal_position::{self, WalPosition};
 use crate::store::Table;
 use crate::store::record::{self, RecordError};
@@ -26,6 +25,9 @@ pub(crate) const FILE: &str = "data.mdb";
 
 /// The number of meta pages. They hold the roots of the trees, and commits alternate between them.
 const METAS: u64 = 2;
+
+/// How far the last page may lie beyond the end of the file. LMDB does not write a page that one transaction both allocates and frees.
+const UNWRITTEN_BYTES_MAX: u64 = 1 << 40;
 
 /// Corruption found in the file.
 #[derive(Debug, thiserror::Error)]
@@ -204,11 +206,15 @@ struct Walk<'a> {
 impl<'a> Walk<'a> {
     fn new(file: &'a File, meta: &Meta) -> Result<Self, Corruption> {
         let (size, last) = (meta.page_bytes, meta.last);
-        // No store exceeds the map size, and the limit bounds the size of the bitmap.
-        if last >= (MAP_BYTES / size) as u64 {
+        let metadata = file.metadata();
+        let bytes = metadata
+            .map_err(|error| Corruption::Unreadable { page: 0, error })?
+            .len();
+        // This bounds the size of the bitmap, 32 MiB per TiB.
+        if last >= bytes.saturating_add(UNWRITTEN_BYTES_MAX) / size as u64 {
             return Err(Corruption::new(
                 0,
-                format!("the last page, {last}, is beyond the map size"),
+                format!("the last page, {last}, is far beyond the end of the file"),
             ));
         }
         Ok(Self {

@@ -10,7 +10,7 @@ use throng_protocol::model::ClusterVersion;
 use tokio::sync::watch;
 
 use super::reads::HeedReads;
-use super::{MAP_BYTES, Raw, Tables, closed, failure, open_env_with, wal_position};
+use super::{Raw, Tables, closed, failure, map, open_env_with, wal_position};
 use crate::store::dir::{self, OpenError};
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, FailureKind, OnDurable, Op, Reads, Store, StoreFailure, StoreFuture};
@@ -53,8 +53,8 @@ impl ReadOnlyStore {
             heed::Error::Io(error) if !dir::is_corruption(&error) => OpenError::io(&data, error),
             error => OpenError::heed(&data, &error),
         };
-        let env =
-            open_env_with(&data, MAP_BYTES, EnvFlags::READ_ONLY | EnvFlags::NO_LOCK).map_err(heed_error)?;
+        let flags = EnvFlags::READ_ONLY | EnvFlags::NO_LOCK;
+        let env = open_env_with(&data, map::fitting(&data), flags).map_err(heed_error)?;
         let store = Self {
             tables: open_tables(&env).map_err(heed_error)?,
             env,

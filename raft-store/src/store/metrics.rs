@@ -1,7 +1,10 @@
 //! The store's counters as plain atomics, independent of any metrics format. The node exports them at `/metrics`.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// Counters of one node's store. All but [`queued_bytes`](Self::queued_bytes) only grow.
 #[derive(Debug, Default)]
@@ -32,6 +35,21 @@ pub struct StoreMetrics {
     /// The writes and fsyncs of LMDB transactions, such as checkpoints.
     #[doc(hidden)]
     pub checkpoints: Operations,
+    /// Measured at every LMDB commit; `None` for a store without a file.
+    #[doc(hidden)]
+    pub space: Arc<Mutex<Option<StoreSpace>>>,
+}
+
+/// The size of a store and its room for growth, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct StoreSpace {
+    /// The length of the data file, including its free pages.
+    pub used: u64,
+    /// How much the file can grow before the file system or the map is full.
+    pub free: u64,
+    /// The size of the memory map.
+    pub map: u64,
 }
 
 /// Counts the starts and ends of blocking disk operations, so that another thread can detect one that hangs.

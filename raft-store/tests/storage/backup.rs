@@ -1,7 +1,7 @@
 //! Online backups of a running store.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
 use throng_raft_store::types::Vote;
 use throng_raft_store::{
-    BackupDir, BackupStream, HeedStore, Merge, NodeStore, OpenError, Shard, SimDisk, inspect,
+    BackupDir, BackupStream, ClosedStore, HeedStore, Merge, NodeStore, OpenError, Shard, SimDisk,
+    StoreOptions, inspect, verify,
 };
 
 fn open(dir: &Path) -> NodeStore {
@@ -225,10 +226,7 @@ async fn a_merge_has_the_most_advanced_replica_of_each_shard() {
     assert_eq!(taken_shards, [&shards[..1], &shards[1..], &[], &shards[1..]]);
     let to = dir.path().join("merged");
     merge.write(BackupDir::create(&to).unwrap()).unwrap();
-    assert_eq!(
-        throng_raft_store::verify(&to).unwrap().ends,
-        [(255, 5), (256, 4)].into()
-    );
+    assert_eq!(verify(&to).unwrap().ends, [(255, 5), (256, 4)].into());
     let merged = open(&to);
     for (id, end) in shards.into_iter().zip([5, 4]) {
         let shard = merged
@@ -236,5 +234,66 @@ async fn a_merge_has_the_most_advanced_replica_of_each_shard() {
             .await
             .unwrap();
         assert!(dump(&shard.reader) == model(&(1..=end).map(command).collect::<Vec<_>>()));
+    }
+}
+
+const TIB: u64 = 1 << 40;
+
+/// Makes a closed store sparse, and applies the commands 21 to 60, for which LMDB allocates pages beyond 1 TiB.
+async fn grow_beyond_a_tebibyte(dir: &Path) {
+    // Offsets in a meta page.
+    const PAGE_SIZE: u64 = 40;
+    const LAST_PAGE: u64 = 136;
+    let file = fs::File::options()
+        .read(true)
+        .write(true)
+        .open(dir.join("data/data.mdb"))
+        .unwrap();
+    let mut page = [0; 4];
+    file.read_exact_at(&mut page, PAGE_SIZE).unwrap();
+    let page = u64::from(u32::from_ne_bytes(page));
+    // The skipped pages are in no tree and not on the free list, so they cost nothing.
+    for meta in [0, page] {
+        file.write_all_at(&(TIB / page).to_ne_bytes(), meta + LAST_PAGE)
+            .unwrap();
+    }
+    file.set_len(TIB + page).unwrap();
+    let node = NodeStore::open(dir, &StoreOptions::default()).unwrap();
+    write(&mut opened(&node).await, 21..=60).await;
+    drop(node);
+    let grown = file.metadata().unwrap();
+    assert!(
+        grown.len() > TIB + 200_000 && grown.blocks() < 100_000,
+        "{grown:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_store_and_a_backup_with_pages_beyond_a_tebibyte_are_verified_merged_and_opened() {
+    let dir = TempDir::new().unwrap();
+    let [store, backup] = ["store", "backup"].map(|name| dir.path().join(name));
+    let node = open(&store);
+    node.raise_format(ClusterVersion::NEWEST).await.unwrap();
+    let mut shard = opened(&node).await;
+    shard.log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+    write(&mut shard, 1..=20).await;
+    let mut copy = BackupDir::create(&backup).unwrap();
+    copy.write(&read_chunks(&mut node.backup().unwrap()).await.concat())
+        .unwrap();
+    copy.finish().unwrap();
+    drop((shard, node));
+
+    let expected = model(&(1..=60).map(command).collect::<Vec<_>>());
+    for large in [store, backup] {
+        grow_beyond_a_tebibyte(&large).await;
+        assert_eq!(ClosedStore::lock(&large).unwrap().unwrap().check().unwrap(), None);
+        assert_eq!(verify(&large).unwrap().ends, [(0, 60)].into());
+        let (mut merge, merged) = (Merge::default(), large.with_extension("merged"));
+        merge.add(&large).unwrap();
+        merge.write(BackupDir::create(&merged).unwrap()).unwrap();
+        for dir in [large, merged] {
+            let node = NodeStore::open(&dir, &StoreOptions::default()).unwrap();
+            assert!(dump(&opened(&node).await.reader) == expected);
+        }
     }
 }

@@ -303,6 +303,7 @@ async fn a_full_disk_fails_the_store_and_no_shard_gets_another_ack() {
     };
     assert_eq!(error.kind(), std::io::ErrorKind::StorageFull, "{error}");
     assert_eq!(node.failure().unwrap().kind, FailureKind::Full);
+    assert!(error.to_string().contains("storage.map_bytes"), "{error}");
     assert!(first.reader.stopped().is_some());
     append(&mut other.log, vec![blank(1, 2)]).await.unwrap_err();
     use openraft::storage::RaftLogStorage;

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use throng_protocol::ids::ShardId;
-use throng_raft_store::heed_store::MAP_BYTES;
+use throng_raft_store::heed_store::MAP_AUTO;
 use throng_raft_store::inspect::{self, Replica};
 use throng_raft_store::store::submit_and_wait;
 use throng_raft_store::{Batch, HeedStore, Table};
@@ -46,13 +46,13 @@ pub fn read(dirs: &[impl AsRef<Path>]) -> Result<Vec<Vec<Replica>>> {
 }
 
 fn read_one(dir: &Path) -> Result<Vec<Replica>> {
-    let store = HeedStore::open(dir, MAP_BYTES).with_context(|| format!("opening {}", dir.display()))?;
+    let store = HeedStore::open(dir, MAP_AUTO).with_context(|| format!("opening {}", dir.display()))?;
     inspect::replicas(&store).with_context(|| format!("reading {}", dir.display()))
 }
 
 /// Makes a replica of a stopped node diverge, by a record with a valid checksum that no log entry has written.
 pub async fn diverge(dir: &Path, shard: ShardId) -> Result<()> {
-    let store = HeedStore::open(dir, MAP_BYTES)?;
+    let store = HeedStore::open(dir, MAP_AUTO)?;
     let replicas = inspect::replicas(&store)?;
     let replica = replicas.iter().find(|replica| replica.shard == shard);
     let (key, record) = replica.context("no such shard")?.framed(&[0xee], b"extra");

@@ -59,8 +59,8 @@ fn bytes_below(dir: &Path) -> io::Result<u64> {
 
 impl StorageMetrics {
     /// Sets the size at which the store is full.
-    pub fn set_limit(&self, bytes: usize) {
-        set(&self.store_bytes_max, bytes as u64);
+    pub fn set_limit(&self, bytes: u64) {
+        set(&self.store_bytes_max, bytes);
     }
 
     /// Measures the store's directory and its file system, unless the disk hangs.
