@@ -186,6 +186,20 @@ pub const CATCH_UP_ROUND: Duration = Duration::from_secs(2);
 /// How often a log hold is checked against its bound and the replica's progress.
 pub const LOG_HOLD_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How often a purge that waits for a lagging member is reconsidered.
+pub const LOG_RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A log may be kept for a replica up to the store's size divided by this. A restart verifies 1 GB in about 3 s, so it covers a shard
+/// that writes 30 MB/s.
+pub const LOG_STORE_DIVISOR: u64 = 10;
+
+/// A log is kept for a lagging replica up to the free space divided by this. The free space shrinks as logs grow, so any number of them
+/// leaves some.
+pub const LOG_FREE_SPACE_DIVISOR: u64 = 4;
+
+/// The rate at which a log shrinks once no replica needs it: a few ordinary purges per checkpoint.
+pub const LOG_DRAIN_BYTES_PER_SECOND: u64 = 16 * 1024 * 1024;
+
 /// The pause after a log hold has exceeded its bound, in which waiting erasures complete.
 pub const LOG_HOLD_COOLDOWN: Duration = Duration::from_secs(1);
 

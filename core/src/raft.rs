@@ -18,6 +18,7 @@ mod lanes;
 mod leadership;
 mod liveness;
 mod log_hold;
+mod log_retention;
 mod network;
 mod pacing;
 mod pre_vote;

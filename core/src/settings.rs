@@ -211,17 +211,22 @@ settings! {
         /// Number of log entries of a shard between snapshots.
         snapshot_every: u64 = ShardTiming::default().snapshot_every => Restart;
         /// Number of log entries kept from before a snapshot, so that a lagging replica can catch up without a snapshot transfer.
+        ///
+        /// While a replica is down or behind, the log is kept by age and size instead. A value below the default turns that off.
         log_keep: u64 = ShardTiming::default().log_keep => Restart;
         /// Age at which log entries are removed, in seconds, even if `log_keep` would keep them. It limits how long deleted text stays
         /// in the log. A replica that is down for longer catches up by snapshot.
         log_max_age_seconds: u64 = 3_600 => Live;
         /// Size above which the oldest log entries of a shard are removed, in bytes, at least 1 MiB. It is checked every 10 s, and
         /// overrides `log_keep`.
+        ///
+        /// At its default, the log may grow to `log_hold_max_bytes` while a replica is down or behind. Any other value applies then too.
         log_max_bytes: u64 = 128 * 1024 * 1024 => Live;
         /// Size of the log that a leader retains for a replica while it receives a snapshot and catches up, in bytes per shard, at
         /// least 1 MiB. Above it, the refill starts over.
         ///
         /// It must exceed the bytes that a shard writes during a refill. Retained entries are exempt from the other limits of the log.
+        /// At its default, the limit grows to a tenth of the store's size if the disk has room. Any other value is exact.
         log_hold_max_bytes: u64 = 1024 * 1024 * 1024 => Live;
         /// Rate at which this node receives snapshots, in bytes per second, at least 64 KiB. It receives one at a time.
         snapshot_bytes_per_second: u64 = 64 * 1024 * 1024 => Live;

@@ -229,7 +229,10 @@ impl LogStore {
 
     /// A handle that reads the size of the log.
     pub fn size(&self) -> LogSize {
-        LogSize(Arc::clone(&self.shared.inner))
+        LogSize {
+            log: Arc::clone(&self.shared.inner),
+            space: Arc::clone(&self.shared.store.metrics().space),
+        }
     }
 
     /// Stores the replica's member id, and waits until it is durable.

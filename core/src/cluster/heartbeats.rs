@@ -52,6 +52,9 @@ struct Heartbeat {
     last_recovery: Option<u32>,
     #[serde(with = "Since::<4>")]
     sharing: sharing::Report,
+    /// For each shard of `leads`, the index through which no member needs the log any more.
+    #[serde(with = "Since::<5>")]
+    replicated: Vec<u64>,
 }
 
 /// The node heartbeats that this node has received.
@@ -219,16 +222,23 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         let leadership = replica.handle().leadership();
         // Claim a shard only with a quorum: followers cannot detect its loss themselves.
         let leads = is_member && !replica.is_held() && leadership.leads && replica.handle().has_leader();
-        leads.then_some((replica.shard(), leadership.term))
+        leads.then(|| {
+            (
+                (replica.shard(), leadership.term),
+                replica.handle().replicated_index(),
+            )
+        })
     });
+    let (leads, replicated) = led.unzip();
     distribute_debits(cluster);
     Heartbeat {
-        leads: led.collect(),
+        leads,
         stores: stale::check_for(cluster, to),
         debits: cluster.rate_limits.debits.take(to),
         health: Some(health::report(cluster)),
         last_recovery: cluster.metadata.current().map(|state| state.last_recovery()),
         sharing: sharing::report(cluster),
+        replicated,
     }
 }
 
@@ -255,6 +265,11 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) -> 
     cluster
         .heartbeats
         .record_claims(from, &heartbeat.leads, cluster.peer_timeout);
+    for ((shard, _), index) in heartbeat.leads.iter().zip(heartbeat.replicated) {
+        if let Some(replica) = cluster.shards.get(*shard) {
+            replica.handle().on_replicated(index);
+        }
+    }
     let leads: BTreeMap<ShardId, u64> = heartbeat.leads.into_iter().collect();
     for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {
@@ -283,6 +298,7 @@ mod tests {
             health: Some(Report::default()),
             last_recovery: Some(7),
             sharing: sharing::Report::default(),
+            replicated: vec![9],
         };
         assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }

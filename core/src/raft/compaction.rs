@@ -1,25 +1,49 @@
-//! Log compaction: after each snapshot, and on request. Every purge respects the log holds.
+//! Log compaction: by count after each snapshot, and by size and age on request. Every purge respects the log holds, and all but those
+//! by age spare the entries that a lagging member needs.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::WatchReceiver as _;
 use throng_raft_store::LogSize;
 use tokio::time::{Instant, sleep};
 
-use super::log_hold::{LogHolds, Replication};
+use super::log_hold::LogHolds;
+use super::log_retention::{Backlog, Replication};
 use super::{Raft, ShardHandle};
-use crate::limits::{COMPACTION_SNAPSHOT_TIMEOUT, LOG_HOLD_CHECK_INTERVAL};
+use crate::limits::{COMPACTION_SNAPSHOT_TIMEOUT, LOG_HOLD_CHECK_INTERVAL, LOG_RETENTION_CHECK_INTERVAL};
 
-/// Purges all but `log_keep` of the entries that the last snapshot covers, and reviews the log holds, until the group stops.
+/// Purges the entries that the last snapshot covers, down to `log_keep` and the size limit, and reviews the log holds, until the group
+/// stops.
 pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size: LogSize, log_keep: u64) {
     let mut snapshots = raft.watch_snapshot_progress();
+    let mut backlog = Backlog::new(Instant::now());
     let mut purged = 0;
+    let excess = |bytes| size.excess(bytes).unwrap_or(0);
     loop {
+        let (replication, space, now) = (replication(&raft), size.store_space(), Instant::now());
         if holds.is_active() {
-            holds.update_holds(&replication(&raft), |bytes| size.excess(bytes), Instant::now());
+            holds.update_holds(&replication, space, |bytes| size.excess(bytes), now);
         }
+        let limits = holds.limits(space);
         let covered = snapshots.get().map_or(0, |last| last.index);
-        let through = holds.allow_purge(covered.saturating_sub(log_keep));
+        let target = covered
+            .saturating_sub(log_keep)
+            .max(excess(limits.normal).min(covered));
+        let mut released = target;
+        if let Some(limit) = limits.lagging {
+            released = target.min(replicated(&holds, &replication).max(excess(limit)));
+            let needed = if released < target {
+                size.bytes_after(released)
+            } else {
+                0
+            };
+            let retained = backlog.update(needed, now);
+            if retained > 0 {
+                released = released.min(excess(retained));
+            }
+        }
+        let through = holds.allow_purge(released);
         if through > purged {
             purged = through;
             if raft.trigger().purge_log(through).await.is_err() {
@@ -35,6 +59,7 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
             }
             () = holds.changed.notified() => {}
             () = sleep(LOG_HOLD_CHECK_INTERVAL), if holds.is_active() => {}
+            () = sleep(LOG_RETENTION_CHECK_INTERVAL), if released < target => {}
         }
     }
 }
@@ -44,11 +69,23 @@ fn replication(raft: &Raft) -> Replication {
     // The Raft group cannot publish metrics, and blocks, while this guard is held.
     let metrics = metrics.borrow_watched();
     let members = metrics.replication.iter().flatten();
-    let matched = members.map(|(id, stored)| (*id, stored.as_ref().map_or(0, |last| last.index)));
+    let matched = members.map(|(id, stored)| (*id, stored.as_ref().map(|last| last.index)));
     Replication {
         last_log: metrics.last_log_index.unwrap_or(0),
+        purged: metrics.purged.map_or(0, |last| last.index),
+        is_term_purged: metrics
+            .purged
+            .is_some_and(|last| last.leader_id.term >= metrics.current_term),
         matched: matched.collect(),
     }
+}
+
+/// The replicated index: a leader's own, or else the last one that a leader has announced.
+fn replicated(holds: &LogHolds, replication: &Replication) -> u64 {
+    if let Some(index) = replication.replicated() {
+        holds.replicated.store(index, Ordering::Relaxed);
+    }
+    holds.replicated.load(Ordering::Relaxed)
 }
 
 impl ShardHandle {
@@ -57,20 +94,30 @@ impl ShardHandle {
         self.holds.is_active()
     }
 
-    /// The index through which the log must be purged to fit into about `limit` bytes; `None` if it fits.
-    pub fn log_excess(&self, limit: u64) -> Option<u64> {
-        self.group().ok()?.log_size.excess(limit)
+    /// The index through which no member needs the log any more.
+    pub fn replicated_index(&self) -> u64 {
+        self.group()
+            .map_or(0, |group| replicated(&self.holds, &replication(&group.raft)))
     }
 
-    /// Purges the applied log entries up to an index, after a snapshot that covers them. A leader defers the purge of entries that
-    /// it is replicating, and skips those that it holds.
-    pub async fn compact_log(&self, through: u64) -> Result<(), String> {
+    /// Records the [replicated index](Self::replicated_index) that a leader has announced.
+    pub fn on_replicated(&self, index: u64) {
+        self.holds.replicated.store(index, Ordering::Relaxed);
+    }
+
+    /// Purges the applied log entries up to `expired` and those above the size limit, after a snapshot that covers them. A leader defers
+    /// the purge of entries that it is replicating, and skips those that it holds.
+    pub async fn compact_log(&self, expired: u64) -> Result<(), String> {
+        let Ok(group) = self.group() else { return Ok(()) };
+        let limit = self.holds.limits(group.log_size.store_space()).normal;
         let status = self.status();
-        let through = through.min(status.applied);
+        let through = expired
+            .max(group.log_size.excess(limit).unwrap_or(0))
+            .min(status.applied);
         if through <= status.purged {
             return Ok(());
         }
-        let raft = &self.group()?.raft;
+        let raft = &group.raft;
         let mut metrics = raft.metrics();
         let snapshot = async {
             let mut is_requested = false;
@@ -95,7 +142,12 @@ impl ShardHandle {
         let snapshot: Result<Result<(), String>, _> =
             tokio::time::timeout(COMPACTION_SNAPSHOT_TIMEOUT, snapshot).await;
         snapshot.map_err(|_| "the snapshot was not built in time".to_owned())??;
-        let through = self.holds.allow_purge(through);
+        // The purge by size is left to `purge_after_snapshots`.
+        self.holds.changed.notify_one();
+        let through = self.holds.allow_purge(through.min(expired));
+        if through <= status.purged {
+            return Ok(());
+        }
         let purged = raft.trigger().purge_log(through).await;
         purged.map_err(|error| error.to_string())
     }

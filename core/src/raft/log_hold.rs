@@ -5,15 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use throng_planted::injected_bug;
 use throng_protocol::ids::ShardId;
-use throng_raft_store::Member;
+use throng_raft_store::{Member, StoreSpace};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::log_retention::{LogLimits, Replication};
 use crate::counters::Counters;
 use crate::limits::{CATCH_UP_ROUND, LOG_HOLD_COOLDOWN, SNAPSHOT_STALL_TIMEOUT};
 use crate::settings::CoreSettings;
@@ -25,7 +27,9 @@ pub(crate) struct LogHolds {
     settings: watch::Receiver<CoreSettings>,
     counters: Counters,
     table: Mutex<Table>,
-    /// Notified when a hold becomes active or ends.
+    /// The [replicated index](super::log_retention) as last computed or announced; until then 0, which retains everything.
+    pub(super) replicated: AtomicU64,
+    /// Notified when a hold becomes active or ends, and when the log is too large.
     pub(super) changed: Notify,
 }
 
@@ -61,14 +65,6 @@ enum Phase {
     },
 }
 
-/// A leader's view of replication.
-#[derive(Debug, Default)]
-pub(super) struct Replication {
-    pub last_log: u64,
-    /// The last stored index of each member; empty unless this replica leads.
-    pub matched: BTreeMap<u64, u64>,
-}
-
 /// The hold of a transfer. Dropping it ends the hold, unless the snapshot was installed.
 #[derive(Debug)]
 pub(super) struct LogHold {
@@ -85,8 +81,14 @@ impl LogHolds {
             settings,
             counters,
             table: Mutex::default(),
+            replicated: AtomicU64::default(),
             changed: Notify::new(),
         })
+    }
+
+    /// The byte limits under the current settings.
+    pub(super) fn limits(&self, space: Option<StoreSpace>) -> LogLimits {
+        LogLimits::new(&self.settings.borrow().storage, space)
     }
 
     /// Retains the entries after `floor` for a member; `None` if some of them are purged already.
@@ -140,10 +142,11 @@ impl LogHolds {
     pub(super) fn update_holds(
         &self,
         replication: &Replication,
+        space: Option<StoreSpace>,
         excess: impl Fn(u64) -> Option<u64>,
         now: Instant,
     ) {
-        let bytes_max = self.settings.borrow().storage.log_hold_max_bytes;
+        let bytes_max = self.limits(space).held;
         let excess = excess(bytes_max).unwrap_or(0);
         let mut table = self.table.lock();
         let Table {
@@ -177,9 +180,10 @@ impl HoldState {
         let Phase::CatchingUp { round, advanced } = &mut self.phase else {
             return true;
         };
-        let Some(&matched) = replication.matched.get(&self.member) else {
+        let Some(matched) = replication.matched.get(&self.member) else {
             return false;
         };
+        let matched = matched.unwrap_or(0);
         if matched > self.floor {
             self.floor = matched;
             *advanced = now;
@@ -249,7 +253,8 @@ mod tests {
     fn at(matched: u64, last_log: u64) -> Replication {
         Replication {
             last_log,
-            matched: BTreeMap::from([(MEMBER, matched)]),
+            matched: BTreeMap::from([(MEMBER, Some(matched))]),
+            ..Replication::default()
         }
     }
 
@@ -270,7 +275,12 @@ mod tests {
     fn a_hold_follows_the_replica_until_a_round_is_short() {
         let (holds, start) = installed();
         let review = |millis, replication| {
-            holds.update_holds(&replication, |_| None, start + Duration::from_millis(millis));
+            holds.update_holds(
+                &replication,
+                None,
+                |_| None,
+                start + Duration::from_millis(millis),
+            );
             holds.allow_purge(9_000)
         };
         assert_eq!(review(0, at(0, 5_000)), 100);
@@ -282,13 +292,13 @@ mod tests {
     #[test]
     fn a_hold_ends_when_the_replica_stalls_or_is_no_longer_replicated_to() {
         let (holds, start) = installed();
-        holds.update_holds(&at(100, 500), |_| None, start);
+        holds.update_holds(&at(100, 500), None, |_| None, start);
         assert!(holds.is_active());
-        holds.update_holds(&at(100, 500), |_| None, start + SNAPSHOT_STALL_TIMEOUT);
+        holds.update_holds(&at(100, 500), None, |_| None, start + SNAPSHOT_STALL_TIMEOUT);
         assert!(!holds.is_active());
 
         let (holds, start) = installed();
-        holds.update_holds(&Replication::default(), |_| None, start);
+        holds.update_holds(&Replication::default(), None, |_| None, start);
         assert!(!holds.is_active());
     }
 
@@ -297,9 +307,9 @@ mod tests {
         let holds = holds();
         let hold = holds.acquire(MEMBER, 100).unwrap();
         hold.on_accepted();
-        holds.update_holds(&at(0, 500), |_| Some(100), Instant::now());
+        holds.update_holds(&at(0, 500), None, |_| Some(100), Instant::now());
         assert!(!hold.exceeded.is_cancelled());
-        holds.update_holds(&at(0, 500), |_| Some(101), Instant::now());
+        holds.update_holds(&at(0, 500), None, |_| Some(101), Instant::now());
         assert!(hold.exceeded.is_cancelled());
         assert_eq!(holds.counters.log_holds_exceeded.get(), 1);
         assert_eq!(holds.allow_purge(400), 400);

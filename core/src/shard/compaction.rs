@@ -17,16 +17,9 @@ use crate::shard::replica::Replica;
 pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     let mut ages = LogAges::default();
     while replica.failure().is_none() {
-        let (max_age, max_bytes) = {
-            let storage = &context.settings.borrow().storage;
-            (
-                Duration::from_secs(storage.log_max_age_seconds),
-                storage.log_max_bytes,
-            )
-        };
+        let max_age = Duration::from_secs(context.settings.borrow().storage.log_max_age_seconds);
         let expired = ages.advance(Instant::now(), replica.applied(), max_age);
-        let excess = replica.handle().log_excess(max_bytes).unwrap_or(0);
-        if let Err(reason) = replica.handle().compact_log(expired.max(excess)).await {
+        if let Err(reason) = replica.handle().compact_log(expired).await {
             tracing::debug!(shard = %replica.shard(), reason, "the log was not compacted");
         }
         sleep(context.retention_interval).await;

@@ -1,4 +1,4 @@
-//! Refilling a replica by snapshot: the log hold, its bound, the receiver's slot and the throttle.
+//! Catching up from a retained log, and refilling a replica by snapshot: the log hold, its bound, the receiver's slot and the throttle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -143,6 +143,37 @@ async fn load(edge: TestPeer, hall: ChannelInfo, grant: Grant, per_second: u32) 
 
 fn variable(name: &str, default: u32) -> u32 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap())
+}
+
+/// `.ci/release catch-up` checks the same with the default settings and 200,000 messages.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn every_replica_keeps_its_log_until_an_absent_member_has_caught_up() {
+    const ABSENT: usize = 2;
+    const SUCCESSOR: usize = 1;
+    let mut town = Town::start(0, |settings| settings.storage.snapshot_every = 100).await;
+    town.cluster.settled(town.hall.shard).await;
+    town.cluster.kill(ABSENT).await;
+    let left = town.applied();
+    // More than `log_keep` and a few snapshots.
+    let batches = (0..50).map(|sender| sender * 50 + 1..=sender * 50 + 50);
+    join_all(batches.map(|ids| town.edge.append_numbered(&town.hall, &town.grant, ids))).await;
+
+    // The next leader has neither replicated to the member nor any memory of its position.
+    town.cluster.kill(SUCCESSOR).await;
+    town.cluster.closed_store(SUCCESSOR).await;
+    start_node(&mut town.cluster, SUCCESSOR, &town.settings).await;
+    town.cluster.lead(SUCCESSOR, town.hall.shard).await;
+    town.edge
+        .append_numbered(&town.hall, &town.grant, 3_001..=3_200)
+        .await;
+
+    town.cluster.closed_store(ABSENT).await;
+    start_node(&mut town.cluster, ABSENT, &town.settings).await;
+    town.cluster.settled(town.hall.shard).await;
+    for index in 0..3 {
+        town.purged(index, left + 400).await;
+    }
+    assert_eq!(town.progress(ABSENT).installed, 0, "a snapshot was needed");
 }
 
 /// `.ci/release refill` runs it at full scale.

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use throng_protocol::ids::ShardId;
 
 use super::Inner;
+use crate::store::metrics::StoreSpace;
 use crate::store::{Limit, Store, StoreFailure, Table, keys};
 
 /// The bytes after which a segment is closed: the granularity of compaction by size, at 16 bytes of memory each.
@@ -14,7 +15,10 @@ const SEGMENT_BYTES: usize = 256 * 1024;
 
 /// Reads the size of a shard's log. Unlike a [`LogReader`](super::LogReader), it does not keep the store open.
 #[derive(Clone)]
-pub struct LogSize(pub(super) Arc<Mutex<Inner>>);
+pub struct LogSize {
+    pub(super) log: Arc<Mutex<Inner>>,
+    pub(super) space: Arc<Mutex<Option<StoreSpace>>>,
+}
 
 impl std::fmt::Debug for LogSize {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -26,7 +30,19 @@ impl LogSize {
     /// The index through which the log must be purged to fit into about `limit` bytes; `None` if it fits.
     pub fn excess(&self, limit: u64) -> Option<u64> {
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-        self.0.lock().segments.excess(limit)
+        self.log.lock().segments.excess(limit)
+    }
+
+    /// The bytes of the entries after an index, rounded up to whole segments.
+    #[doc(hidden)]
+    pub fn bytes_after(&self, index: u64) -> u64 {
+        self.log.lock().segments.bytes_after(index) as u64
+    }
+
+    /// The space of the store that holds the log; `None` if it has no file.
+    #[doc(hidden)]
+    pub fn store_space(&self) -> Option<StoreSpace> {
+        *self.space.lock()
     }
 }
 
@@ -80,6 +96,11 @@ impl Segments {
         self.closed.truncate(retained);
     }
 
+    fn bytes_after(&self, index: u64) -> usize {
+        let later = self.closed.iter().rev().take_while(|(last, _)| *last > index);
+        self.open + later.map(|(_, bytes)| bytes).sum::<usize>()
+    }
+
     fn excess(&self, limit: usize) -> Option<u64> {
         let mut bytes = self.open;
         self.closed.iter().rev().find_map(|(last, segment)| {
@@ -101,6 +122,7 @@ mod tests {
         }
         assert_eq!(segments.excess(5 * SEGMENT_BYTES), None);
         assert_eq!(segments.excess(2 * SEGMENT_BYTES), Some(6));
+        assert_eq!(segments.excess(segments.bytes_after(5)), Some(4));
         segments.purge(6);
         assert_eq!(segments.excess(2 * SEGMENT_BYTES), None);
         assert_eq!(segments.excess(1), Some(8));
