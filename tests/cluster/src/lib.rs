@@ -4,6 +4,7 @@
 //! They open a node's store only after the node has stopped.
 
 pub mod audit;
+pub mod catch_up;
 pub mod cleanup;
 pub mod clock;
 pub mod crash;

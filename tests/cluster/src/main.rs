@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::Serialize;
+use throng_cluster::catch_up;
 use throng_cluster::cleanup;
 use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
@@ -89,6 +90,8 @@ enum Command {
         #[command(flatten)]
         common: Common,
     },
+    /// Let a follower miss many messages while the other nodes restart; check that it installs no snapshot
+    CatchUp(CatchUp),
     /// Stall and slow down disks, and cut single paths; check failover times, goodput, `ctl status` and the alerts
     Grey(Grey),
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
@@ -121,6 +124,15 @@ enum Command {
     Chart(Deploy),
     /// Run the Compose file's services as processes, and restart them; needs Linux, root and docker-compose
     Compose(Deploy),
+}
+
+#[derive(Debug, Args)]
+struct CatchUp {
+    /// Number of messages that the follower misses
+    #[arg(long, default_value_t = 200_000)]
+    messages: u32,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -381,6 +393,7 @@ fn run(command: Command) -> Result<ExitCode> {
             let report = runtime.block_on(leader_kill::run(&orders))?;
             conclude(&report, common.json, report.holds(kills))
         }
+        Command::CatchUp(args) => runtime.block_on(args.run()),
         Command::Grey(args) => runtime.block_on(args.run()),
         Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => {
@@ -439,6 +452,19 @@ fn regions_orders(
         phases: some_or_all(phases, &Phase::ALL),
         dir: common.dir()?,
     })
+}
+
+impl CatchUp {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = catch_up::Orders {
+            binary: self.common.binary()?,
+            messages: self.messages.into(),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = catch_up::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds(&orders))
+    }
 }
 
 impl Grey {
