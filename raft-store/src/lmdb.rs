@@ -12,8 +12,10 @@ mod packing;
 pub(crate) mod pages;
 pub(crate) mod read_only;
 mod reads;
+mod sizes;
 mod wal_position;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use heed::types::Bytes as Raw;
 use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, PutFlags, RwTxn, WithoutTls};
 use throng_planted::injected_bug;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 use tokio::sync::watch;
 
@@ -31,12 +34,14 @@ use crate::store::dir::{self, OpenError, StoreDir};
 use crate::store::export::Selection;
 use crate::store::group_commit::Writer;
 use crate::store::metrics::StoreMetrics;
+use crate::store::sizes::StateSizes;
 use crate::store::{
     Batch, DeferredBatch, FailureKind, OnDurable, Op, Reads, Store, StoreFailure, StoreFuture, Table,
 };
 use crate::wal;
 
 use checkpoint::{Disk, DiskWriter};
+use sizes::SizeTracker;
 use wal_position::WalPosition;
 
 /// The least room for growth that [`MAP_AUTO`] gives a store, unless the address space is too small.
@@ -70,29 +75,77 @@ impl Tables {
         }
     }
 
-    /// Applies changes in order. Consecutive puts share a cursor, which finds a key on its current page without a search from the root.
-    #[expect(unsafe_code, reason = "writing through a cursor is unsafe in heed")]
-    fn apply(&self, txn: &mut RwTxn<'_>, changes: &mut dyn Iterator<Item = Change<'_>>) -> heed::Result<()> {
-        let mut changes = changes.peekable();
-        while let Some(change) = changes.next() {
+    /// Applies changes in order, and accounts for them in `sizes`. The old length of a value is on the leaf that its change writes, so
+    /// that reads no further page.
+    fn apply(
+        &self,
+        txn: &mut RwTxn<'_>,
+        sizes: &mut StateSizes,
+        changes: &mut dyn Iterator<Item = Change<'_>>,
+    ) -> heed::Result<()> {
+        let mut next = changes.next();
+        while let Some(change) = next {
             match change {
                 Change::Put(table, key, value) => {
-                    let mut cursor = self.get(table).iter_mut(txn)?;
-                    let mut next = Some(Change::Put(table, key, value));
-                    while let Some(Change::Put(_, key, value)) = next {
-                        // SAFETY: nothing borrows from the database: `txn` is exclusive, and nothing is read through the cursor.
-                        unsafe { cursor.put_current_with_options::<Raw>(PutFlags::empty(), key, value)? };
-                        next = changes.next_if(|next| matches!(next, Change::Put(of, ..) if *of == table));
-                    }
+                    next = self.put_run(txn, sizes, (table, key, value), changes)?;
+                    continue;
                 }
-                Change::Delete(table, key) => drop(self.get(table).delete(txn, key)?),
+                Change::Delete(table, key) => {
+                    if table == Table::State {
+                        sizes.replace(key, self.state.get(txn, key)?.map(<[u8]>::len), None);
+                    }
+                    self.get(table).delete(txn, key)?;
+                }
                 Change::DeleteRange(table, from, to) => {
                     let range = (Bound::Included(from), Bound::Excluded(to));
+                    if table == Table::State {
+                        for record in self.state.range(txn, &range)? {
+                            let (key, value) = record?;
+                            sizes.replace(key, Some(value.len()), None);
+                        }
+                    }
                     self.get(table).delete_range(txn, &range)?;
                 }
             }
+            next = changes.next();
         }
         Ok(())
+    }
+
+    /// Applies a put and those that follow it in the same table, and returns the next change. They share a cursor, which finds a key on
+    /// its current page without a search from the root. Only the overwrite of a state record costs a lookup, and a new cursor.
+    #[expect(unsafe_code, reason = "writing through a cursor is unsafe in heed")]
+    fn put_run<'a>(
+        &self,
+        txn: &mut RwTxn<'_>,
+        sizes: &mut StateSizes,
+        (table, mut key, mut value): (Table, &'a [u8], &'a [u8]),
+        changes: &mut dyn Iterator<Item = Change<'a>>,
+    ) -> heed::Result<Option<Change<'a>>> {
+        let mut old = None;
+        loop {
+            let mut cursor = self.get(table).iter_mut(txn)?;
+            loop {
+                let flags = match table == Table::State && old.is_none() {
+                    true => PutFlags::NO_OVERWRITE,
+                    false => PutFlags::empty(),
+                };
+                // SAFETY: nothing borrows from the database: `txn` is exclusive, and nothing is read through the cursor.
+                match unsafe { cursor.put_current_with_options::<Raw>(flags, key, value) } {
+                    Err(heed::Error::Mdb(MdbError::KeyExist)) => break,
+                    written => written?,
+                }
+                if table == Table::State {
+                    sizes.replace(key, old.take(), Some(value.len()));
+                }
+                (key, value) = match changes.next() {
+                    Some(Change::Put(of, key, value)) if of == table => (key, value),
+                    next => return Ok(next),
+                };
+            }
+            drop(cursor);
+            old = Some(self.state.get(txn, key)?.ok_or(MdbError::Corrupted)?.len());
+        }
     }
 }
 
@@ -153,11 +206,13 @@ impl HeedStore {
         }
         let env = map::open(&data, map_bytes)?;
         let tables = open_tables(&env).map_err(|error| open_error(&data, &error))?;
+        let sizes = SizeTracker::open(dir, &env, &tables.state);
         if directory.level() >= WAL_FORMAT {
-            replay_wal(dir, &env, &tables)?;
+            replay_wal(dir, &env, &tables, &sizes)?;
         }
         let metrics = Arc::new(StoreMetrics::default());
-        let disk = Arc::new(Disk::new(env, tables, directory, Arc::clone(&metrics)).map_err(io_error)?);
+        let disk =
+            Arc::new(Disk::new(env, tables, sizes, directory, Arc::clone(&metrics)).map_err(io_error)?);
         let disk_writer = DiskWriter::spawn(Arc::clone(&disk)).map_err(io_error)?;
         let writer = Writer::spawn(disk_writer, Arc::clone(&metrics)).map_err(io_error)?;
         disk.on_failure(writer.failure_hook());
@@ -171,23 +226,29 @@ impl HeedStore {
 }
 
 /// Crash recovery: replays the WAL records after the last checkpoint into LMDB.
-fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), OpenError> {
+fn replay_wal(
+    dir: &Path,
+    env: &Env<WithoutTls>,
+    tables: &Tables,
+    sizes: &SizeTracker,
+) -> Result<(), OpenError> {
     let data = dir.join(dir::DATA);
     let heed_error = |error| open_error(&data, &error);
     let (table, position) = wal_position::open(env).map_err(heed_error)?;
     let recovered = wal::recover(dir, &position.salt, position.lsn)?;
     if let Some(last) = recovered.records.last() {
-        let mut txn = env.write_txn().map_err(heed_error)?;
         let ops = recovered.records.iter().flat_map(|record| &record.ops);
-        tables
-            .apply(&mut txn, &mut ops.map(Change::from))
-            .map_err(heed_error)?;
         let position = WalPosition {
             lsn: last.lsn,
             ..position
         };
-        wal_position::put(&mut txn, &table, position).map_err(heed_error)?;
-        txn.commit().map_err(heed_error)?;
+        let replayed = sizes.track(env, &tables.state, |sizes| {
+            let mut txn = env.write_txn()?;
+            tables.apply(&mut txn, sizes, &mut ops.map(Change::from))?;
+            wal_position::put(&mut txn, &table, position)?;
+            txn.commit()
+        });
+        replayed.map_err(heed_error)?;
     }
     if let Some(corruption) = recovered.corruption {
         tracing::error!(damage = %corruption, "the WAL is damaged; the store continues without its most recent writes");
@@ -326,6 +387,10 @@ impl Store for HeedStore {
         self.disk.flush()?;
         let reads = self.disk.reads()?;
         export::write(&|table, visit| select(&reads, table, visit), out)
+    }
+
+    fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
+        self.disk.sizes.by_shard()
     }
 
     fn room(&self) -> StoreFuture<'_> {

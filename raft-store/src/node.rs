@@ -4,7 +4,7 @@ mod discard;
 pub mod rebuild;
 mod side_file;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -255,6 +255,12 @@ impl NodeStore {
         let mut batch = Batch::new();
         batch.delete(Table::Meta, keys::meta(META_SHARD, Meta::Probe));
         self.store.submit(batch, Box::new(|_| {}));
+    }
+
+    /// See [`Store::shard_bytes`].
+    #[doc(hidden)]
+    pub fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
+        self.store.shard_bytes()
     }
 
     pub fn metrics(&self) -> &StoreMetrics {

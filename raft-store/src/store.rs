@@ -14,9 +14,11 @@ pub(crate) mod merged;
 pub mod metrics;
 pub(crate) mod random;
 pub mod record;
+pub(crate) mod sizes;
 pub(crate) mod spool;
 pub mod suite;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::future::Future;
@@ -25,6 +27,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 use tokio::sync::watch;
 
@@ -361,6 +364,12 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     fn failure(&self) -> watch::Receiver<Option<StoreFailure>>;
 
     fn metrics(&self) -> &StoreMetrics;
+
+    /// The bytes of keys and values of each shard that has state records, as of the last checkpoint; `None` if they are unknown. Reads
+    /// nothing from the disk.
+    fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
+        None
+    }
 
     /// [`Reads::get`] in a view of its own.
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {

@@ -21,11 +21,13 @@ use throng_protocol::model::ClusterVersion;
 
 use super::packing::packed;
 use super::reads::HeedReads;
+use super::sizes::SizeTracker;
 use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_FORMAT, disk_full, failure, wal_position};
 use crate::store::dir::StoreDir;
 use crate::store::group_commit::CommitBackend;
 use crate::store::metrics::StoreMetrics;
+use crate::store::sizes::StateSizes;
 use crate::store::{DeferredBatch, FailureKind, OnDurable, Op, StoreFailure, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
 use crate::wal::{self, Wal};
@@ -53,6 +55,7 @@ type Notifier = Box<dyn Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync>;
 pub(super) struct Disk {
     env: Env<WithoutTls>,
     tables: Tables,
+    pub sizes: SizeTracker,
     /// Changes that are not checkpointed yet.
     memtable: Memtable,
     wal: Mutex<Option<OpenWal>>,
@@ -101,12 +104,14 @@ impl Disk {
     pub fn new(
         env: Env<WithoutTls>,
         tables: Tables,
+        sizes: SizeTracker,
         dir: StoreDir,
         metrics: Arc<StoreMetrics>,
     ) -> io::Result<Self> {
         let disk = Self {
             env,
             tables,
+            sizes,
             memtable: Memtable::default(),
             wal: Mutex::default(),
             has_wal: AtomicBool::default(),
@@ -326,8 +331,8 @@ impl Disk {
             let lsn = wal.last.lsn + 1;
             (wal.table, WalPosition { lsn, ..wal.last })
         });
-        self.commit(next, |txn| {
-            self.tables.apply(txn, &mut packed(ops).map(Into::into))
+        self.commit(next, |txn, sizes| {
+            self.tables.apply(txn, sizes, &mut packed(ops).map(Into::into))
         })?;
         if let (Some(open), Some((_, next))) = (&mut *wal, next) {
             open.last = next;
@@ -354,7 +359,7 @@ impl Disk {
             let deferred = std::mem::take(&mut progress.deferred);
             (self.memtable.rotate(), open.table, open.last, deferred)
         };
-        let written = self.commit(Some((table, last)), |txn| self.put_all(txn, &layer));
+        let written = self.commit(Some((table, last)), |txn, sizes| self.put_all(txn, sizes, &layer));
         if written.is_ok() {
             self.memtable.drop_immutable();
             self.progress.lock().checkpointed = last.lsn;
@@ -373,9 +378,12 @@ impl Disk {
     fn write_deferred(&self, deferred: Vec<DeferredBatch>) -> Result<(), StoreFailure> {
         let count = deferred.len() as u64;
         if count > 0 {
-            self.commit(None, |txn| {
+            self.commit(None, |txn, sizes| {
                 let mut batches = deferred.into_iter().map(DeferredBatch::build);
-                batches.try_for_each(|batch| self.tables.apply(txn, &mut packed(batch.ops()).map(Into::into)))
+                batches.try_for_each(|batch| {
+                    self.tables
+                        .apply(txn, sizes, &mut packed(batch.ops()).map(Into::into))
+                })
             })?;
             self.progress.lock().deferred_written += count;
             self.changed.notify_all();
@@ -383,23 +391,24 @@ impl Disk {
         Ok(())
     }
 
-    fn put_all(&self, txn: &mut RwTxn<'_>, layer: &Layer) -> heed::Result<()> {
+    fn put_all(&self, txn: &mut RwTxn<'_>, sizes: &mut StateSizes, layer: &Layer) -> heed::Result<()> {
         layer.each_table(|table, records| {
             let mut changes = records.map(|(key, value)| match value {
                 Some(value) => super::Change::Put(table, key, value),
                 None => super::Change::Delete(table, key),
             });
-            self.tables.apply(txn, &mut changes)
+            self.tables.apply(txn, sizes, &mut changes)
         })
     }
 
     fn commit(
         &self,
         position: Option<(Db, WalPosition)>,
-        change: impl FnOnce(&mut RwTxn<'_>) -> heed::Result<()>,
+        change: impl FnOnce(&mut RwTxn<'_>, &mut StateSizes) -> heed::Result<()>,
     ) -> Result<(), StoreFailure> {
-        let committed = self.env.write_txn().and_then(|mut txn| {
-            change(&mut txn)?;
+        let committed = self.sizes.track(&self.env, &self.tables.state, |sizes| {
+            let mut txn = self.env.write_txn()?;
+            change(&mut txn, sizes)?;
             if let Some((table, position)) = position {
                 wal_position::put(&mut txn, &table, position)?;
             }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 pub use crate::compat::lmdb_closed::*;
 use crate::lmdb::map;
 use crate::lmdb::pages::{self, Corruption};
+use crate::lmdb::sizes::SizesAt;
 use crate::lmdb::wal_position::WalPosition;
 use crate::store::dir::{self, OpenError};
 use crate::wal;
@@ -37,9 +38,9 @@ impl ClosedStore {
         map::file_bytes(&self.dir.join(dir::DATA))
     }
 
-    /// Runs the full integrity check, and returns the corruption that it finds.
+    /// Runs the full integrity check, and returns the corruption that it finds. It also counts the bytes per shard for the next opening.
     pub fn check(&self) -> Result<Option<CorruptionKind>, OpenError> {
-        check(&self.dir, false)
+        check(&self.dir, false, &|sizes| sizes.save(&self.dir))
     }
 }
 
@@ -68,7 +69,11 @@ pub fn missing_wal(dir: &Path) -> Option<String> {
 }
 
 /// Checks a store whose lock the caller holds. `without_wal` accepts a damaged WAL.
-fn check(dir: &Path, without_wal: bool) -> Result<Option<CorruptionKind>, OpenError> {
+fn check(
+    dir: &Path,
+    without_wal: bool,
+    on_counted: &dyn Fn(&SizesAt),
+) -> Result<Option<CorruptionKind>, OpenError> {
     let data = dir.join(dir::DATA);
     let pages = |reason: String| Ok(Some(CorruptionKind::Pages(reason)));
     match dir::read_format(dir) {
@@ -79,6 +84,7 @@ fn check(dir: &Path, without_wal: bool) -> Result<Option<CorruptionKind>, OpenEr
     }
     match pages::check(&data) {
         Ok(checked) => {
+            on_counted(&checked.sizes);
             if let Some(WalPosition { lsn, salt }) = checked.wal
                 && !without_wal
                 && let Some(reason) = wal::recover(dir, &salt, lsn)?.corruption
@@ -100,12 +106,12 @@ fn check(dir: &Path, without_wal: bool) -> Result<Option<CorruptionKind>, OpenEr
 
 /// Returns an error if the store is corrupt. The caller must hold its lock.
 pub(crate) fn reject_corrupt(dir: &Path) -> Result<(), OpenError> {
-    refuse(dir, check(dir, false)?)
+    refuse(dir, check(dir, false, &|_| {})?)
 }
 
 /// Like [`reject_corrupt`], but accepts a damaged WAL.
 pub(crate) fn reject_corrupt_checkpoint(dir: &Path) -> Result<(), OpenError> {
-    refuse(dir, check(dir, true)?)
+    refuse(dir, check(dir, true, &|_| {})?)
 }
 
 fn refuse(dir: &Path, corruption: Option<CorruptionKind>) -> Result<(), OpenError> {

@@ -14,6 +14,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use crate::lmdb::sizes::SizesAt;
 use crate::lmdb::wal_position::{self, WalPosition};
 use crate::store::Table;
 use crate::store::record::{self, RecordError};
@@ -59,6 +60,8 @@ pub(crate) struct CheckReport {
     pub wal: Option<WalPosition>,
     /// The first corrupt record, if any.
     pub corruption: Option<Corruption>,
+    /// The bytes of the state records.
+    pub sizes: SizesAt,
 }
 
 /// Checks the data file of the environment in `data`, which must not be open.
@@ -106,6 +109,7 @@ pub(crate) fn check(data: &Path) -> Result<CheckReport, Corruption> {
         return Err(Corruption::new(newest.main.root, "a table is missing"));
     }
     let mut corruption = None;
+    let mut sizes = SizesAt::new(newest.txn);
     for (table, (_, _, tree)) in expected.into_iter().zip(tables) {
         walk.tree(&tree, Order::Bytes, &mut |walk, page, node| {
             let checked = match node.value {
@@ -115,6 +119,7 @@ pub(crate) fn check(data: &Path) -> Result<CheckReport, Corruption> {
                 }
                 Value::Tree(_) => return Err(Corruption::new(page, "expected a value, found a table")),
             };
+            sizes.count(table, node.key, node.value.bytes());
             if let Err(error) = checked {
                 corruption.get_or_insert(Corruption::Record { page, error });
             }
@@ -126,7 +131,11 @@ pub(crate) fn check(data: &Path) -> Result<CheckReport, Corruption> {
         return Err(Corruption::new(newest.last, "the last page is unreachable"));
     }
     walk.check_no_rollback(&previous.free, newest.txn)?;
-    Ok(CheckReport { wal, corruption })
+    Ok(CheckReport {
+        wal,
+        corruption,
+        sizes,
+    })
 }
 
 /// The meta page of the last commit, and that of the one before it.

@@ -1,10 +1,12 @@
 //! The [`Store`] of one simulated process: the production group commit queue, and the task that drains it onto the simulated disk.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -136,6 +138,10 @@ impl Store for SimStore {
 
     fn level(&self) -> ClusterVersion {
         self.disk.durable().level()
+    }
+
+    fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
+        Some(self.disk.durable().shard_bytes())
     }
 
     fn room(&self) -> StoreFuture<'_> {

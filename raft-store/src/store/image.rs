@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 
+use crate::store::sizes::StateSizes;
 use crate::store::{Batch, Limit, Op, Reads, Records, StoreFailure, Table, check_key};
 
 type Map = BTreeMap<Bytes, Bytes>;
@@ -16,6 +18,7 @@ pub struct Image {
     log: Map,
     meta: Map,
     state: Map,
+    sizes: StateSizes,
     level: ClusterVersion,
 }
 
@@ -25,6 +28,7 @@ impl Default for Image {
             log: Map::new(),
             meta: Map::new(),
             state: Map::new(),
+            sizes: StateSizes::default(),
             level: ClusterVersion::V1,
         }
     }
@@ -39,21 +43,32 @@ impl Image {
         }
         for op in batch.ops() {
             match op {
-                Op::Put { table, key, value } => {
-                    self.map_mut(*table).insert(key.clone(), value.clone());
-                }
-                Op::Delete { table, key } => {
-                    self.map_mut(*table).remove(key);
-                }
+                Op::Put { table, key, value } => self.set(*table, key, Some(value)),
+                Op::Delete { table, key } => self.set(*table, key, None),
                 Op::DeleteRange { table, from, to } => {
-                    let map = self.map_mut(*table);
+                    let map = self.map(*table);
                     let removed: Vec<Bytes> = range(map, from, to).map(|(key, _)| key.clone()).collect();
                     for key in removed {
-                        map.remove(&key);
+                        self.set(*table, &key, None);
                     }
                 }
             }
         }
+    }
+
+    fn set(&mut self, table: Table, key: &Bytes, value: Option<&Bytes>) {
+        let old = match value {
+            Some(value) => self.map_mut(table).insert(key.clone(), value.clone()),
+            None => self.map_mut(table).remove(key),
+        };
+        if table == Table::State {
+            self.sizes
+                .replace(key, old.as_ref().map(Bytes::len), value.map(Bytes::len));
+        }
+    }
+
+    pub(crate) fn shard_bytes(&self) -> BTreeMap<ShardId, u64> {
+        self.sizes.by_shard()
     }
 
     /// The format: the highest cluster version whose data the image may contain.

@@ -137,6 +137,17 @@ pub(super) enum Value<'a> {
     Tree(Tree),
 }
 
+impl Value<'_> {
+    /// The length of the value.
+    pub fn bytes(self) -> usize {
+        match self {
+            Self::Inline(value) => value.len(),
+            Self::Overflow { bytes, .. } => bytes,
+            Self::Tree(_) => Tree::BYTES,
+        }
+    }
+}
+
 /// A record of a leaf.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Node<'a> {
