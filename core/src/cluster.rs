@@ -20,6 +20,7 @@ pub(crate) mod rate_limits;
 pub(crate) mod recovery;
 pub(crate) mod rtt;
 mod sharing;
+mod sizes;
 pub(crate) mod stale;
 pub(crate) mod traffic;
 pub(crate) mod versions;

@@ -30,6 +30,9 @@ const LOG_BYTES_MIN: u64 = 1024 * 1024;
 /// The minimum size limit of the store, in MiB: enough to hold an empty cluster.
 pub(crate) const STORE_MIB_MIN: usize = 4;
 
+/// Smallest size of a full shard. It catches a value in MiB or GiB.
+const SHARD_FULL_BYTES_MIN: u64 = 1024 * 1024;
+
 /// Lowest rate of snapshot transfers: a chunk takes 4 s, well below the time after which a transfer counts as stalled.
 const SNAPSHOT_RATE_MIN: u64 = 64 * 1024;
 
@@ -236,6 +239,11 @@ settings! {
         /// Unset: the store's size at startup plus 1 to 32 TiB, enough to fill its file system twice. If the address space
         /// is too small for that, the node takes about a quarter of what fits.
         map_bytes: Option<u64> = None => Restart, commented(1_u64 << 38);
+        /// Size at which a message shard is full, in bytes, at least 1 MiB. New channels then go to other shards. Use the same value on
+        /// all nodes.
+        ///
+        /// A full shard keeps growing with its channels. At the default size and snapshot rate, its transfer takes 17 minutes.
+        shard_full_bytes: u64 = 64 * 1024 * 1024 * 1024 => Live;
         /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
         check: bool = true => Restart;
     }
@@ -390,6 +398,7 @@ impl StorageSettings {
         let map_min = (STORE_MIB_MIN as u64) << 20;
         for (key, value, min) in [
             ("map_bytes", self.map_bytes.unwrap_or(map_min), map_min),
+            ("shard_full_bytes", self.shard_full_bytes, SHARD_FULL_BYTES_MIN),
             ("log_max_bytes", self.log_max_bytes, LOG_BYTES_MIN),
             ("log_hold_max_bytes", self.log_hold_max_bytes, LOG_BYTES_MIN),
             (

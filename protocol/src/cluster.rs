@@ -165,7 +165,7 @@ pub use reply::{Refusal, Reply, ReplyResult};
 pub use request::{
     ChannelRequest, FenceRequest, GroupRequest, MetaRequest, NodeRequest, Request, ShardRequest, UserRequest,
 };
-pub use shards::{ShardsChange, ShardsReport};
+pub use shards::{ShardSizes, ShardsChange, ShardsReport};
 pub use signal::{FeedSignal, Signal, SignalContent};
 pub use tally::{ThreadTotals, UnreadTally};
 #[doc(hidden)]

@@ -3,13 +3,13 @@
 //! Drains need mutual exclusion without a coordinator. As in Dekker's algorithm, a node first raises a flag and then reads those of its
 //! peers, so of two concurrent drains at least one sees the other. The lower id waits for the higher one to withdraw.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{NodeOverview, NodeState, ShardsReport};
+use throng_protocol::cluster::{NodeOverview, NodeState, ShardSizes, ShardsReport};
 use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::placement::META_SHARD;
@@ -38,6 +38,9 @@ pub(super) struct Report {
     /// Whether the sender's path to a running node is cut; `None` from a release that reports no paths.
     #[serde(with = "Since::<5>")]
     has_cut: Option<bool>,
+    /// The sender's replicas that are [full](super::sizes).
+    #[serde(with = "Since::<5>")]
+    full: BTreeSet<ShardId>,
 }
 
 /// The inputs of the model that are not in the map.
@@ -49,6 +52,8 @@ pub(crate) struct Health {
     moves: Mutex<BTreeMap<ShardId, Instant>>,
     /// This node's faults at the last tick, so that a heartbeat does not inspect every replica for every peer.
     faults: Mutex<Option<BTreeMap<ShardId, Fault>>>,
+    /// This node's full replicas at the last tick.
+    full: Mutex<BTreeSet<ShardId>>,
     /// Has a token for each drain that is being checked.
     drain_checks: TaskTracker,
 }
@@ -82,6 +87,17 @@ impl Health {
         Some(!report.health.unreachable.contains(&other))
     }
 
+    /// The message shards that this node or a peer that `is_alive` reports as full.
+    pub(super) fn full_shards(&self, is_alive: &dyn Fn(NodeId) -> bool) -> BTreeSet<ShardId> {
+        let mut full = self.full.lock().clone();
+        for (node, report) in self.peers.lock().iter() {
+            if !report.full.is_empty() && is_alive(*node) {
+                full.extend(&report.full);
+            }
+        }
+        full
+    }
+
     pub(super) fn record(&self, node: NodeId, report: Option<Report>) {
         let mut peers = self.peers.lock();
         match report {
@@ -95,6 +111,8 @@ impl Health {
 pub(super) fn on_tick(cluster: &Cluster) {
     let faults = faults(cluster);
     *cluster.health.faults.lock() = Some(faults);
+    let full = cluster.local_sizes().full;
+    *cluster.health.full.lock() = full;
     let Some(state) = cluster.metadata.current() else {
         return;
     };
@@ -135,6 +153,7 @@ pub(super) fn report(cluster: &Cluster) -> Report {
         disk_delay_ms: u32::try_from(disk.worst().as_millis()).unwrap_or(u32::MAX),
         is_disk_stalled: disk.is_stalled,
         has_cut: Some(!cluster.partitioned_peers().is_empty()),
+        full: cluster.health.full.lock().clone(),
     }
 }
 
@@ -180,6 +199,10 @@ impl Cluster {
                 map: state.map.clone(),
                 placement: state.placement.clone(),
                 voters: BTreeMap::new(),
+                sizes: ShardSizes {
+                    full: self.full_shards(),
+                    ..ShardSizes::default()
+                },
             },
             nodes: BTreeMap::new(),
             level: Some(state.level),
@@ -234,6 +257,7 @@ impl Cluster {
         overview.lagging = lagging.map(|(shard, _)| shard).collect();
         overview.disk_latency_ms = u64::try_from(self.disk_delay().recent.as_millis()).unwrap_or(u64::MAX);
         overview.unreachable = self.unreachable_peers();
+        overview.shard_bytes = self.local_sizes().bytes;
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
             .and_then(|meta| meta.read(query::erasure_jobs).ok())

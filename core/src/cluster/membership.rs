@@ -78,7 +78,7 @@ pub(crate) async fn handle_request(cluster: &Cluster, request: NodesRequest) -> 
             NodesReply::Shards(Box::new(ShardsReport {
                 map: cluster.peers.with_current_addresses(&state.map),
                 placement: state.placement.clone(),
-                voters: BTreeMap::new(),
+                ..ShardsReport::default()
             }))
         }
         NodesRequest::Shards { change, dry_run } => shards::change(cluster, change, dry_run).await?,
@@ -126,8 +126,16 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     };
     let forming = state.iter().flat_map(|state| state.placement.forming.keys());
     let role = cluster.settings().borrow().role();
+    // A replica that is still being filled says nothing about the size of its shard.
+    let mut sizes = cluster.local_sizes();
+    sizes.bytes.retain(|shard, _| {
+        replicas
+            .iter()
+            .any(|replica| replica.shard() == *shard && has_joined(replica))
+    });
     NodeGroups {
         role,
+        sizes,
         takes_part: replicas.iter().all(is_participating) && cluster.missing_replicas().is_empty(),
         holds: cluster
             .replicas()

@@ -1,15 +1,17 @@
 //! The placement planner: assigns the replicas and then the leaders of each plane to nodes, as a minimum-cost flow. Pure.
 //!
 //! Node roles are hard constraints. The goals are strictly ordered: a shard's replicas in different zones, no majority of the meta
-//! shard's votes in one plane, even counts per plane, fewest moves, even counts over all planes, and the rendezvous order.
+//! shard's votes in one plane, even counts per plane, fewest moves, fewest copied bytes, even counts over all planes, and the
+//! rendezvous order. A flow cannot weigh shards, so [`bytes`] then exchanges replicas until the bytes per node are even too.
 
+mod bytes;
 mod flow;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use throng_protocol::ids::{NodeId, Region};
+use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::placement::{Placement, Plane, ShardInfo, rendezvous};
 use throng_protocol::sort;
 
@@ -17,10 +19,14 @@ use crate::limits::{META_VOTERS_MAX, REPLICAS_MIN};
 use flow::{Network, SINK, Vertex};
 
 /// The weights of the goals. No sum of costs reaches the next weight.
-const SAME_ZONE: i128 = 1 << 100;
-const PLANE_LOAD: i128 = 1 << 75;
-const MOVE: i128 = 1 << 50;
+const SAME_ZONE: i128 = 1 << 112;
+const PLANE_LOAD: i128 = 1 << 94;
+const MOVE: i128 = 1 << 80;
+const MEBIBYTE: i128 = 1 << 44;
 const TOTAL_LOAD: i128 = 1 << 25;
+
+/// The largest size that the flow distinguishes, in MiB: 1 TiB. It keeps the sums of sizes below the weight of a move.
+const MEBIBYTES_MAX: u64 = 1 << 20;
 
 /// The inputs of a plan.
 pub(super) struct Planner<'a> {
@@ -32,6 +38,8 @@ pub(super) struct Planner<'a> {
     /// The roles of the nodes and the pools of the shards.
     pub placement: &'a Placement,
     pub replicas: usize,
+    /// The bytes of the shards, as far as they are known.
+    pub sizes: &'a BTreeMap<ShardId, u64>,
 }
 
 /// One shard's part of an assignment.
@@ -40,6 +48,8 @@ struct ShardAssignment<'a> {
     candidates: Vec<NodeId>,
     /// The nodes that cost no move.
     current: &'a [NodeId],
+    /// The cost of any other node.
+    move_cost: i128,
 }
 
 impl Planner<'_> {
@@ -71,7 +81,7 @@ impl Planner<'_> {
             hosted
                 .map(|shard| {
                     if shard.plane == plane {
-                        PLANE_LOAD
+                        PLANE_LOAD + self.size_cost(shard.id).unwrap_or_default()
                     } else {
                         TOTAL_LOAD
                     }
@@ -82,14 +92,18 @@ impl Planner<'_> {
             [meta] if plane == Plane::Meta => vec![self.meta_voters(meta, |node| load(node, usize::MAX))?],
             _ => {
                 let assignments = shards.iter().map(|shard| self.assignment(shard));
-                self.assign(assignments.collect(), self.replicas, |node| {
+                let mut voters = self.assign(assignments.collect(), self.replicas, |node| {
                     load(node, usize::MAX)
-                })?
+                })?;
+                let fixed = placed.iter().filter(|shard| shard.plane == plane);
+                self.even_out_bytes(shards, fixed.collect(), &mut voters);
+                voters
             }
         };
         let assignments = shards.iter().zip(&voters).map(|(shard, voters)| ShardAssignment {
             candidates: voters.clone(),
             current: shard.voters.get(..1).unwrap_or_default(),
+            move_cost: MOVE,
         });
         let leaders = self.assign(assignments.collect(), 1, |node| load(node, 1))?;
         let planned = shards
@@ -116,7 +130,16 @@ impl Planner<'_> {
         ShardAssignment {
             candidates,
             current: &shard.voters,
+            // A shard of unknown size may be the largest.
+            move_cost: MOVE
+                + self
+                    .size_cost(shard.id)
+                    .unwrap_or(i128::from(MEBIBYTES_MAX) * MEBIBYTE),
         }
+    }
+
+    fn size_cost(&self, shard: ShardId) -> Option<i128> {
+        Some(i128::from((self.sizes.get(&shard)? >> 20).min(MEBIBYTES_MAX)) * MEBIBYTE)
     }
 
     /// A flow cannot spread over zones and planes at once, so its result is improved by swapping one or two voters at a time.
@@ -244,7 +267,7 @@ impl Planner<'_> {
                     + if assignment.current.contains(&node) {
                         0
                     } else {
-                        MOVE
+                        assignment.move_cost
                     };
                 edges.push((node, network.add_edge(from, *nodes.get(&node)?, cost)));
             }

@@ -1,5 +1,7 @@
 //! Requests to management shards: groups, members, channels and grants.
 
+use std::collections::BTreeSet;
+
 use throng_protocol::cluster::bans::BanReply;
 use throng_protocol::cluster::{
     CHANNELS_PAGE_MAX, ChannelInfo, GROUPS_PAGE_MAX, Grant, GrantClaims, GroupInfo, GroupLimits,
@@ -284,7 +286,8 @@ pub(super) async fn create_channel(
     await_open(&replica, info).await
 }
 
-/// The message shard for a new channel. One that is down is chosen only if all open shards of the tenant's pool are.
+/// The message shard for a new channel. Among the open shards of the tenant's pool, a full one is chosen only if all that are up are
+/// full, and one that is down only if all are down.
 pub(super) fn choose_shard(
     ctx: &Context,
     app: &AppId,
@@ -297,7 +300,12 @@ pub(super) fn choose_shard(
         .shard_for_new_channel(&state.placement, app, group, channel);
     let preferred =
         preferred.ok_or_else(|| refused(Code::Unavailable, "no message shard is open for new channels"))?;
-    if !outage::is_down(ctx, preferred) {
+    // The releases of lower cluster versions find a channel's shard by its hash.
+    let full = match state.level.places_shards() {
+        true => ctx.cluster.full_shards(),
+        false => BTreeSet::new(),
+    };
+    if !full.contains(&preferred) && !outage::is_down(ctx, preferred) {
         return Ok(preferred);
     }
     let mut placement = state.placement.clone();
@@ -306,7 +314,9 @@ pub(super) fn choose_shard(
         .closed
         .extend(shards.filter(|shard| outage::is_down(ctx, *shard)));
     let available = state.map.shard_for_new_channel(&placement, app, group, channel);
-    Ok(available.unwrap_or(preferred))
+    placement.closed.extend(full);
+    let not_full = state.map.shard_for_new_channel(&placement, app, group, channel);
+    Ok(not_full.or(available).unwrap_or(preferred))
 }
 
 /// Looks up a channel by name. Like [`create_channel`], succeeds only once its log is open.

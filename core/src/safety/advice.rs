@@ -27,6 +27,8 @@ pub enum Advice {
     AddNodes { total: u32, pool: Option<PoolId> },
     /// Give a pool its first shard.
     AddShard(PoolId),
+    /// Add a message shard beside the full ones of a pool, or of none.
+    AddCapacity(Option<PoolId>),
     /// Balance the shards, with a replication factor if none is set.
     Balance { replicas: Option<u32> },
     /// Correct the zones of the nodes, and balance if the cluster has a replication factor.
@@ -67,6 +69,14 @@ impl fmt::Display for Problem {
     }
 }
 
+fn add_capacity(f: &mut fmt::Formatter<'_>, pool: Option<&PoolId>) -> fmt::Result {
+    let flag = pool.map(|pool| format!(" --pool {pool}")).unwrap_or_default();
+    write!(
+        f,
+        "run `throng ctl shards add --message 1{flag}`, or raise `storage.shard_full_bytes`"
+    )
+}
+
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -104,6 +114,7 @@ impl fmt::Display for Advice {
                 f,
                 "run `throng ctl shards add --message 1 --pool {pool}`, or remove its nodes"
             ),
+            Self::AddCapacity(pool) => add_capacity(f, pool.as_ref()),
             Self::Balance { replicas } => {
                 let flag = replicas
                     .map(|count| format!(" --replicas {count}"))

@@ -1,4 +1,4 @@
-//! Warnings about a cluster that serves, but tolerates less than its operator expects: drains, zones, roles and pools.
+//! Warnings about a cluster that serves, but tolerates less than its operator expects: drains, zones, roles, pools and full shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +21,16 @@ impl Model {
             Self::shared_zone,
             Self::too_few_zones,
         ];
-        let problems = checks.iter().filter_map(|check| check(self));
+        let problems = checks
+            .iter()
+            .filter_map(|check| check(self))
+            .chain(self.without_capacity());
         problems.map(|problem| self.for_version(problem)).collect()
     }
 
-    /// Replaces a balance that the cluster version would refuse.
+    /// Replaces a change of shards that the cluster version would refuse.
     fn for_version(&self, mut problem: Problem) -> Problem {
-        if matches!(problem.next, Advice::Balance { .. })
+        if matches!(problem.next, Advice::Balance { .. } | Advice::AddCapacity(_))
             && self.level.is_some_and(|level| !level.places_shards())
         {
             problem.next = Advice::FinishUpgrade;
@@ -77,6 +80,35 @@ impl Model {
         let ShardsReport { map, placement, .. } = &self.report;
         let violates = |shard: &&ShardInfo| shard.voters.iter().any(|node| !placement.admits(*node, shard));
         map.shards.iter().filter(violates).map(|shard| shard.id).collect()
+    }
+
+    /// One problem for the shared shards and for each assigned pool, if its new channels can only go to full shards. A shard that is being
+    /// added counts as open.
+    pub(crate) fn without_capacity(&self) -> Vec<Problem> {
+        let ShardsReport {
+            map,
+            placement,
+            sizes,
+            ..
+        } = &self.report;
+        let pools: BTreeSet<Option<&PoolId>> = placement.tenants.values().map(Some).chain([None]).collect();
+        let problem = |pool: Option<&PoolId>| {
+            let forming = placement
+                .forming
+                .keys()
+                .copied()
+                .filter(|shard| placement.pools.get(shard) == pool);
+            let open: Vec<ShardId> = map.accepting_shards(placement, pool).chain(forming).collect();
+            let owner = pool.map(|pool| format!(" of pool {pool}")).unwrap_or_default();
+            (!open.is_empty() && open.iter().all(|shard| sizes.full.contains(shard))).then(|| Problem {
+                what: format!(
+                    "every open message shard{owner} is full ({}), so new channels go to full shards",
+                    names::shards(&open)
+                ),
+                next: Advice::AddCapacity(pool.cloned()),
+            })
+        };
+        pools.into_iter().filter_map(problem).collect()
     }
 
     fn eligible(&self, shard: &ShardInfo) -> Vec<NodeId> {

@@ -1,5 +1,6 @@
-//! Requests and background tasks when nodes hold only some shards, and when shards move, are added or are closed.
+//! Requests and background tasks when nodes hold only some shards, and when shards move, are added, are closed or are full.
 
+use futures_util::future::join_all;
 use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{
     FeedEvent, GroupRequest, InventoryRequest, PeerId, Refusal, ShardRequest, ShardsChange, UserRequest,
@@ -10,10 +11,10 @@ use throng_protocol::placement::{ClusterMap, Plane};
 use throng_protocol::push::PollCursor;
 use throng_protocol::rpc;
 
-use crate::deletion::{delete, has_draft, keep};
+use crate::deletion::{delete, has_draft, keep, start};
 use crate::erasure::{erase, until_erased};
 use crate::support::{
-    SESSION, TestCluster, app, append, group, join, management_of, message_of, until_async, user,
+    SESSION, TestCluster, app, append, group, join, management_of, message_of, metric, until_async, user,
 };
 
 fn index(node: NodeId) -> usize {
@@ -160,4 +161,64 @@ async fn a_message_shard_that_the_map_lacks_is_a_retryable_error() {
             other => panic!("{request:?}: {other:?}"),
         }
     }
+}
+
+async fn until_all_export(cluster: &TestCluster, name: &str, value: u64) {
+    for index in 0..cluster.nodes.len() {
+        until_async(name, async || {
+            metric(cluster.observed(index), name).await == value
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn new_channels_avoid_a_full_shard_while_another_is_open() {
+    let cluster = TestCluster::prepare_nodes(5);
+    let cluster = start(cluster, |settings| settings.storage.shard_full_bytes = 1 << 20).await;
+    // Two of the nodes then learn of a shard's size only from heartbeats.
+    let map = change(&cluster, ShardsChange::Balance { replicas: Some(3) }).await;
+    let edge = cluster.edge();
+    let (ann, hall, grant) = edge.town().await;
+    let other = map
+        .shard_ids(Plane::Message)
+        .find(|shard| *shard != hall.shard)
+        .unwrap();
+    for id in 1..=11 {
+        edge.append(&hall, &grant, id, &"x".repeat(100_000))
+            .await
+            .unwrap();
+    }
+    until_all_export(&cluster, "throng_core_full_shards ", 1).await;
+    let sizes = cluster.ask_shards(None, false).await.unwrap().sizes;
+    assert!(
+        (1_100_000..1_110_000).contains(&sizes.bytes[&hall.shard]),
+        "{sizes:?}"
+    );
+    assert_eq!(sizes.full, [hall.shard].into());
+
+    let create = async |group: String| {
+        edge.create_group(&group, "ann").await;
+        for name in (0..50).map(|number| format!("new{number}")) {
+            assert_eq!(edge.create_channel(&group, &name, ann).await.shard, other);
+        }
+    };
+    join_all((0..20).map(|number| create(format!("group{number}")))).await;
+    until_all_export(&cluster, "throng_core_full_pools ", 0).await;
+
+    change(
+        &cluster,
+        ShardsChange::SetClosed {
+            shard: other,
+            closed: true,
+        },
+    )
+    .await;
+    until_all_export(&cluster, "throng_core_full_pools ", 1).await;
+    assert_eq!(edge.create_channel("town", "late", ann).await.shard, hall.shard);
+
+    delete(&cluster.peer(PeerId::Admin), &hall).await;
+    until_all_export(&cluster, "throng_core_full_shards ", 0).await;
+    let report = cluster.ask_shards(None, false).await.unwrap();
+    assert_eq!(report.placement.closed, [other].into());
 }

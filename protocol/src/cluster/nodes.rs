@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ShardsChange, ShardsReport};
+use super::{ShardSizes, ShardsChange, ShardsReport};
 use crate::cluster::encoding::Since;
 use crate::cluster::placement::NodeRole;
 use crate::model::ids::{NodeId, Region, ShardId};
@@ -149,6 +149,9 @@ pub struct NodeOverview {
     /// The members from which no heartbeat arrives.
     #[serde(with = "Since::<5>")]
     pub unreachable: BTreeSet<NodeId>,
+    /// The size of each replica.
+    #[serde(with = "Since::<5>")]
+    pub shard_bytes: BTreeMap<ShardId, u64>,
 }
 
 /// Whether a cluster can rely on a core node.
@@ -206,6 +209,10 @@ pub struct NodeGroups {
     /// Whether its store may have gone back in time: it is stale, or has not been compared with those of a majority yet.
     #[serde(with = "Since::<4>")]
     pub unchecked: bool,
+    /// The sizes of its replicas that have joined their groups.
+    #[doc(hidden)]
+    #[serde(with = "Since::<5>")]
+    pub sizes: ShardSizes,
 }
 
 /// The membership of a shard's Raft group, as one node sees it.

@@ -2,7 +2,7 @@
 //!
 //! A change is one new map. Shard leaders reconcile their Raft groups with it, so an interrupted change continues by itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,31 @@ pub struct ShardsReport {
     pub placement: Placement,
     /// The actual voters of each shard that has a leader, the leader first.
     pub voters: BTreeMap<ShardId, Vec<NodeId>>,
+    /// The size of each shard's largest replica.
+    #[doc(hidden)]
+    #[serde(with = "encoding::Since::<5>")]
+    pub sizes: ShardSizes,
+}
+
+/// The sizes of shards, or of one node's replicas.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardSizes {
+    /// The bytes of keys and values, without the Raft log. The size of a shard without an entry is unknown.
+    pub bytes: BTreeMap<ShardId, u64>,
+    /// The message shards that new channels avoid because of their size.
+    pub full: BTreeSet<ShardId>,
+}
+
+impl ShardSizes {
+    /// Adds another node's replicas. The largest replica counts, because a smaller one may be incomplete.
+    pub fn merge(&mut self, other: &Self) {
+        for (shard, bytes) in &other.bytes {
+            let largest = self.bytes.entry(*shard).or_default();
+            *largest = (*largest).max(*bytes);
+        }
+        self.full.extend(&other.full);
+    }
 }
 
 impl ShardsReport {

@@ -793,6 +793,7 @@ fn nodes() -> Vec<NodesReply> {
     (overview.state, overview.level) = (NodeState::Drained, 4);
     overview.move_seconds.insert(SHARD, 5);
     overview.lagging.insert(SHARD);
+    overview.shard_bytes.insert(SHARD, 70_000);
     (overview.erasures, overview.oldest_erasure_seconds) = (6, 7);
     vec![
         NodesReply::Directory(directory),
@@ -805,6 +806,7 @@ fn nodes() -> Vec<NodesReply> {
             formed: vec![ShardId(102)],
             role: placement::NodeRole::Pool(super::shards::pool()),
             unchecked: true,
+            sizes: super::shards::sizes(),
         }),
         NodesReply::MapVersion(3),
         NodesReply::Drained(vec![SHARD]),

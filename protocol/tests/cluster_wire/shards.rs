@@ -96,5 +96,13 @@ pub fn report() -> Box<ShardsReport> {
         map: ClusterMap::initial(vec![node], (1, 1, 1), 1),
         placement,
         voters: [(SHARD, vec![NodeId(2), NodeId(1)])].into(),
+        sizes: sizes(),
     })
+}
+
+pub fn sizes() -> ShardSizes {
+    ShardSizes {
+        bytes: [(SHARD, 70_000)].into(),
+        full: [SHARD].into(),
+    }
 }

@@ -61,7 +61,12 @@ impl World {
     }
 
     fn survey(&self) -> ClusterView {
-        let ShardsReport { map, placement, .. } = self.0.report.clone();
+        let ShardsReport {
+            map,
+            placement,
+            sizes,
+            ..
+        } = self.0.report.clone();
         let report = |node: NodeId| {
             let held = map.shards.iter().filter(|shard| shard.voters.contains(&node));
             let groups = held.map(|shard| GroupMembers {
@@ -76,6 +81,7 @@ impl World {
                 groups: groups.collect(),
                 role: placement.roles.get(&node).cloned().unwrap_or_default(),
                 zone: placement.zones.get(&node).cloned(),
+                sizes: sizes.clone(),
                 ..NodeGroups::default()
             };
             (node, (self.0.state(node) != NodeState::Down).then_some(groups))
@@ -100,6 +106,7 @@ impl World {
         ShardsReport {
             mut map,
             mut placement,
+            sizes,
             ..
         }: ShardsReport,
     ) -> Self {
@@ -114,6 +121,7 @@ impl World {
             map,
             placement,
             voters: BTreeMap::new(),
+            sizes,
         };
         self
     }
@@ -169,12 +177,10 @@ impl World {
                     .count();
                 (count..total as usize).fold(self, |world, _| world.add(role.clone().unwrap_or_default()))
             }
-            Advice::AddShard(pool) => {
+            Advice::AddShard(pool) => self.follow(&Advice::AddCapacity(Some(pool))),
+            Advice::AddCapacity(pool) => {
                 let total = self.0.report.map.shard_ids(Plane::Message).count() as u32 + 1;
-                self.change(&ShardsChange::Add {
-                    total,
-                    pool: Some(pool),
-                })
+                self.change(&ShardsChange::Add { total, pool })
             }
             Advice::FinishUpgrade => Self(Model {
                 level: Some(ClusterVersion::NEWEST),
@@ -229,6 +235,9 @@ fn cases() -> Vec<(World, Check, &'static str)> {
     in_one_plane.0.report.map.shards[0].voters = [1, 2, 3, 4, 8].map(NodeId).into();
     let mut shared = six.clone();
     shared.0.report.map.shards[2].voters = [1, 2, 4].map(NodeId).into();
+    let mut full = six.clone();
+    full.0.report.placement.closed.insert(ShardId(101));
+    full.0.report.sizes.full.insert(ShardId(102));
     let mut old = World::new("-----");
     old.0.level = Some(ClusterVersion::V2);
     vec![
@@ -250,6 +259,7 @@ fn cases() -> Vec<(World, Check, &'static str)> {
             warning,
             "must not be stopped now",
         ),
+        (full, warning, "every open message shard is full (shard 102)"),
         (shared, warning, "shard 101 share a zone"),
         (World::new("ababab").balanced(), warning, "fewer zones (2)"),
         (six.zoned("abcab-"), warning, "no zone is known for core-6"),
@@ -284,7 +294,7 @@ fn following_the_advice_is_accepted_and_solves_each_problem() {
         }
         assert_eq!(check(&world.0), None, "after {first}");
     }
-    assert_eq!(followed.len(), 9, "every kind that needs no processes");
+    assert_eq!(followed.len(), 10, "every kind that needs no processes");
 }
 
 #[test]

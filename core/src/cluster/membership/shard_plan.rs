@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use throng_protocol::cluster::{GroupMembers, PreconditionFailure, ShardsChange, ShardsReport};
+use throng_protocol::cluster::{GroupMembers, PreconditionFailure, ShardSizes, ShardsChange, ShardsReport};
 use throng_protocol::ids::{NodeId, PoolId, Region, ShardId};
 use throng_protocol::placement::{ClusterMap, Plane, SHARDS_PER_PLANE_MAX, ShardInfo, rendezvous};
 use throng_protocol::sort;
@@ -29,7 +29,13 @@ impl ClusterView {
             sort::sort_by_key(&mut voters, |node| !leads(node, group));
             (shard, voters)
         });
+        let mut sizes = ShardSizes::default();
+        self.nodes
+            .values()
+            .flatten()
+            .for_each(|node| sizes.merge(&node.sizes));
         ShardsReport {
+            sizes,
             map: self.map.clone(),
             placement: self.placement.clone(),
             voters: voters.collect(),
@@ -132,7 +138,12 @@ impl ClusterView {
 
     fn run_planner(
         &self,
-        ShardsReport { map, placement, .. }: &ShardsReport,
+        ShardsReport {
+            map,
+            placement,
+            sizes,
+            ..
+        }: &ShardsReport,
         replicas: u32,
         shards: &[ShardInfo],
         fixed: &[ShardInfo],
@@ -157,6 +168,7 @@ impl ClusterView {
             zones: &self.zones(map),
             unavailable: &unavailable.iter().copied().collect(),
             replicas: replicas as usize,
+            sizes: &sizes.bytes,
         };
         // The roles admit enough nodes, so only unavailable ones can prevent a plan.
         let plan = planner.plan(shards, fixed);

@@ -1,6 +1,8 @@
 //! The planner's goals, over all small clusters.
 
-use throng_protocol::ids::{PoolId, ShardId};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use throng_protocol::ids::PoolId;
 use throng_protocol::placement::{ClusterMap, DataPlane, NodeInfo, NodeRole};
 
 use super::*;
@@ -36,6 +38,7 @@ fn with_planner<T>(nodes: u64, zones: u64, unavailable: &[u64], run: impl FnOnce
         unavailable: &unavailable.iter().copied().map(NodeId).collect(),
         placement: &Placement::default(),
         replicas: 3,
+        sizes: &BTreeMap::new(),
     })
 }
 
@@ -226,4 +229,127 @@ fn dedicated_nodes_get_no_majority_beside_nodes_that_hold_all_planes() {
             .unwrap()
     });
     assert_eq!(planned[0].voters.iter().filter(|node| node.0 <= 3).count(), 2);
+}
+
+type Sizes = BTreeMap<ShardId, u64>;
+
+fn plan_sized(nodes: u64, zones: u64, sizes: &Sizes, shards: &[ShardInfo]) -> Vec<ShardInfo> {
+    with_planner(nodes, zones, &[], |planner| {
+        Planner { sizes, ..planner }.plan(shards, &[]).unwrap()
+    })
+}
+
+fn bytes_on(node: NodeId, sizes: &Sizes, shards: &[ShardInfo]) -> u64 {
+    let held = shards.iter().filter(|shard| shard.voters.contains(&node));
+    held.filter_map(|shard| sizes.get(&shard.id)).sum()
+}
+
+fn heaviest(nodes: u64, sizes: &Sizes, shards: &[ShardInfo]) -> u64 {
+    let loads = ids(nodes).into_iter().map(|node| bytes_on(node, sizes, shards));
+    loads.max().unwrap()
+}
+
+#[test]
+fn twelve_shards_of_sizes_one_to_twelve_leave_no_node_of_six_above_the_mean_by_a_fifth() {
+    let (mean, mut uneven) = (39 << 30, 0);
+    for seed in 0..100 {
+        let (mut random, mut gib) = (StdRng::seed_from_u64(seed), Vec::from_iter(1..=12_u64));
+        let size = |id| {
+            (
+                ShardId(id),
+                gib.swap_remove(random.random_range(0..gib.len())) << 30,
+            )
+        };
+        let sizes: Sizes = (101..=112).map(size).collect();
+        let zones = seed % 2 * 3;
+        let by_count = plan(6, zones, &everywhere(6, 12));
+        uneven += u32::from(heaviest(6, &sizes, &by_count) * 10 > mean * 12);
+        for start in [everywhere(3, 12), everywhere(6, 12), by_count] {
+            let planned = plan_sized(6, zones, &sizes, &start);
+            assert!(heaviest(6, &sizes, &planned) * 10 <= mean * 12, "seed {seed}");
+        }
+    }
+    assert!(uneven > 20, "counts alone suffice in all but {uneven} cases");
+}
+
+#[test]
+fn weighing_bytes_keeps_the_other_goals_copies_little_and_ignores_drift() {
+    let (mut relieved, mut copied) = (0, 0);
+    for seed in 0..200 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (nodes, zones) = (random.random_range(4..=9), random.random_range(0..=4));
+        let message = random.random_range(2..=20);
+        let size = |id| (ShardId(100 + id), random.random_range(0..=100_u64).pow(2) << 22);
+        let mut sizes: Sizes = (1..=message).map(size).collect();
+        let start = plan(nodes, zones, &everywhere(nodes, message));
+        let planned = plan_sized(nodes, zones, &sizes, &start);
+        assert_eq!(
+            plan(nodes, zones, &planned),
+            planned,
+            "seed {seed}: zones and counts"
+        );
+        assert!(
+            heaviest(nodes, &sizes, &planned) <= heaviest(nodes, &sizes, &start),
+            "seed {seed}"
+        );
+        for node in ids(nodes) {
+            relieved += bytes_on(node, &sizes, &start).saturating_sub(bytes_on(node, &sizes, &planned));
+            let had: Vec<ShardInfo> = start
+                .iter()
+                .filter(|old| old.voters.contains(&node))
+                .cloned()
+                .collect();
+            let mut added = planned.clone();
+            added.retain(|new| had.iter().all(|old| old.id != new.id));
+            copied += bytes_on(node, &sizes, &added);
+        }
+        if planned != start {
+            sizes
+                .values_mut()
+                .for_each(|bytes| *bytes += random.random_range(0..=*bytes / 100));
+        }
+        assert_eq!(
+            plan_sized(nodes, zones, &sizes, &planned),
+            planned,
+            "seed {seed}: drift"
+        );
+    }
+    println!("copied {copied} bytes to take {relieved} off heavy nodes");
+    assert!(relieved > 0 && copied < 2 * relieved);
+}
+
+#[test]
+fn bytes_cause_no_move_during_a_repair_or_with_unknown_sizes_or_unavailable_or_dedicated_nodes() {
+    let mut start = plan(6, 0, &everywhere(6, 4));
+    let message = start.iter_mut().filter(|shard| shard.plane == Plane::Message);
+    for (shard, voters) in message.zip([[1, 2, 3], [2, 1, 3], [4, 5, 6], [5, 4, 6]]) {
+        shard.voters = voters.map(NodeId).into();
+    }
+    let start = plan(6, 0, &start);
+    let mut sizes: Sizes = (101..).map(ShardId).zip([9 << 30, 9 << 30, 0, 0]).collect();
+    assert_eq!(heaviest(6, &sizes, &plan_sized(6, 0, &sizes, &start)), 9 << 30);
+    let mut pooled = Placement::default();
+    let gold = PoolId::new("gold").unwrap();
+    pooled.roles = [4, 5, 6]
+        .map(|node| (NodeId(node), NodeRole::Pool(gold.clone())))
+        .into();
+    pooled.pools = [103, 104].map(|shard| (ShardId(shard), gold.clone())).into();
+    for (unavailable, placement) in [(&[1_u64][..], &Placement::default()), (&[][..], &pooled)] {
+        let planned = with_planner(6, 0, unavailable, |planner| {
+            Planner {
+                placement,
+                sizes: &sizes,
+                ..planner
+            }
+            .plan(&start, &[])
+            .unwrap()
+        });
+        assert_eq!(bytes_on(NodeId(2), &sizes, &planned), 18 << 30);
+    }
+    let mut leaving = start.clone();
+    let light = leaving.iter_mut().find(|shard| shard.id.0 == 104).unwrap();
+    light.voters = [4, 5, 7].map(NodeId).into();
+    assert_eq!(copies(&leaving, &plan_sized(6, 0, &sizes, &leaving)), 1);
+    sizes.remove(&ShardId(104));
+    assert_eq!(plan_sized(6, 0, &sizes, &start), start);
 }

@@ -1,4 +1,4 @@
-//! The gauges of the [model](crate::safety): which nodes and zones may fail, cut paths, drains, moves and erasures.
+//! The gauges of the [model](crate::safety): which nodes and zones may fail, cut paths, drains, moves, sizes and erasures.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +24,16 @@ fn peer_reachability(cluster: &Cluster) -> BTreeMap<String, u64> {
     let unreachable = cluster.unreachable_peers();
     let series = |node| (format!("core-{node}"), u64::from(!unreachable.contains(&node)));
     cluster.other_nodes().into_iter().map(series).collect()
+}
+
+fn encode_sizes(overview: &NodeOverview, encoder: &mut DescriptorEncoder<'_>) -> std::fmt::Result {
+    let help = "Bytes of keys and values of this node's replica, without its Raft log, by shard";
+    let mut family =
+        encoder.encode_descriptor("throng_core_shard_size_bytes", help, None, MetricType::Gauge)?;
+    for (shard, bytes) in &overview.shard_bytes {
+        gauge(*bytes).encode(family.encode_family(&[("shard", shard.to_string())])?)?;
+    }
+    Ok(())
 }
 
 impl Collector for PlacementMetrics {
@@ -81,6 +91,7 @@ impl Collector for PlacementMetrics {
                 gauge(value).encode(family.encode_family(&[(label, key)])?)?;
             }
         }
+        encode_sizes(&overview, &mut encoder)?;
         self.encode_counts(&model, &overview, encoder)
     }
 }
@@ -102,6 +113,16 @@ impl PlacementMetrics {
                 "throng_core_shards_violating_zones",
                 "Shards with more replicas in one zone than necessary",
                 model.violating_zones().len() as u64,
+            ),
+            (
+                "throng_core_full_shards",
+                "Message shards that have reached storage.shard_full_bytes, on any node",
+                model.report.sizes.full.len() as u64,
+            ),
+            (
+                "throng_core_full_pools",
+                "Pools whose open message shards are all full; the shared shards count as one pool",
+                model.without_capacity().len() as u64,
             ),
             (
                 "throng_core_erasures_unfinished",
