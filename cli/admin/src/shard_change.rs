@@ -131,6 +131,9 @@ pub fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Fa
         ShardsChange::SetClosed { shard, closed: true } => {
             Ok(format!("shard {shard} is closed to new channels"))
         }
+        ShardsChange::SetClosed { shard, closed: false } if after.sizes.full.contains(&shard) => Ok(format!(
+            "shard {shard} is open, but new channels avoid it while its size is above `storage.shard_full_bytes`"
+        )),
         ShardsChange::SetClosed { shard, closed: false } => {
             Ok(format!("shard {shard} is open to new channels"))
         }

@@ -19,9 +19,9 @@ use super::pools;
 /// The subcommands of `throng ctl shards`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ShardsCommand {
-    /// List each shard's nodes and leader, and the moves in progress
+    /// List each shard's nodes, leader and size, and the moves in progress
     List(ListArgs),
-    /// Spread replicas and leaders evenly over the core nodes and their zones, and wait for completion
+    /// Spread replicas, bytes and leaders evenly over the core nodes and their zones, and wait for completion
     Balance {
         #[command(flatten)]
         args: ChangeArgs,

@@ -2,6 +2,7 @@
 
 mod overload;
 mod safety;
+mod sizes;
 mod symptoms;
 
 use std::collections::BTreeMap;
@@ -23,7 +24,9 @@ use throng_protocol::model::ClusterVersion;
 
 use self::overload::Overload;
 use self::safety::{NodeSafety, Safety};
+use self::sizes::ShardSize;
 use crate::roles::{self, RoleFields};
+use crate::shards::show;
 
 /// The status must not wait for an election of the meta shard, which stores the claim.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +37,7 @@ pub struct StatusArgs {
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
-    /// Also list every replica: leader, term, last log index, applied index and any failure
+    /// Also list every replica: leader, term, last log index, applied index, size and any failure
     #[arg(long)]
     shards: bool,
     /// Print the result as one JSON object
@@ -50,6 +53,8 @@ struct ShardLine {
     term: u64,
     last_log: u64,
     applied: u64,
+    /// `None` if the node does not report it.
+    bytes: Option<u64>,
     failed: Option<String>,
     /// Whether `failed` describes a waiting replica rather than a stopped one.
     #[serde(skip)]
@@ -96,6 +101,7 @@ struct EdgeLine {
 struct Status {
     unreachable: Vec<String>,
     shards: Vec<ShardLine>,
+    shard_sizes: Vec<ShardSize>,
     /// Whether all shards are available to clients; `None` if the reachable processes cannot determine that.
     serves: Option<bool>,
     verdict: String,
@@ -106,7 +112,7 @@ struct Status {
     unavailable_shards: Vec<u32>,
     /// The unavailable shards by plane and pool, once the cluster has a replication factor.
     outages: Vec<serde_json::Value>,
-    /// Drains, late channels, unclaimed files, and placements that defeat zones, planes or pools. They do not affect the exit code.
+    /// Drains, full pools, late channels, unclaimed files, and placements that defeat zones, planes or pools. They do not affect the exit code.
     warnings: Vec<String>,
     #[serde(flatten)]
     safety: Safety,
@@ -183,13 +189,16 @@ fn status(
     let unreachable = view.cores.iter().filter(|core| core.status.is_none());
     let shards = view.cores.iter().flat_map(|core| {
         let shards = core.status.iter().flat_map(|status| &status.shards);
-        shards.map(|shard| ShardLine {
+        let directory = view.directories.get(&NodeId(core.id));
+        let overview = directory.and_then(|directory| directory.overview.as_ref());
+        shards.map(move |shard| ShardLine {
             node: core.id,
             shard: shard.shard.0,
             leader: shard.leader.map(|leader| leader.0),
             term: shard.term,
             last_log: shard.last_log,
             applied: shard.applied,
+            bytes: overview.and_then(|overview| overview.shard_bytes.get(&shard.shard).copied()),
             failed: shard.failed.clone(),
             waits: shard.waiting_for().is_some(),
         })
@@ -199,6 +208,7 @@ fn status(
             .map(|core| format!("{} ({})", core.name, core.address))
             .collect(),
         shards: shards.collect(),
+        shard_sizes: sizes::json(&model.report),
         serves: verdict.serves,
         verdict: verdict.text,
         problems: outages
@@ -334,6 +344,7 @@ fn text(view: &ClusterView, model: &Model, status: &Status, is_recovered: bool, 
     for edge in &view.edges {
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
     }
+    lines.extend(sizes::lines(&model.report));
     lines.extend(status.safety.lines(model, is_recovered));
     let identity = status.cluster_id.as_ref().zip(status.incarnation);
     lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));
@@ -389,8 +400,13 @@ fn shard_line(line: &ShardLine) -> String {
         (Some(reason), false) => format!(" STOPPED: {reason}"),
     };
     format!(
-        "core-{} shard {:<4} leader {leader:<5} term {:<5} log {:<9} applied {}{failed}",
-        line.node, line.shard, line.term, line.last_log, line.applied
+        "core-{} shard {:<4} leader {leader:<5} term {:<5} log {:<9} applied {:<9} size {}{failed}",
+        line.node,
+        line.shard,
+        line.term,
+        line.last_log,
+        line.applied,
+        show::size(line.bytes)
     )
 }
 

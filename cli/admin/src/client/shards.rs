@@ -42,8 +42,8 @@ impl Admin {
             .filter(|report| report.placement.replicas.is_some())
     }
 
-    /// The newest map of any reachable node, with the roles and zones that the reachable nodes declare now, and the voters that healthy
-    /// leaders report. Needs no quorum.
+    /// The newest map of any reachable node, with the roles and zones that the reachable nodes declare now, their sizes, and the voters
+    /// that healthy leaders report. Needs no quorum.
     pub async fn declared_placement(&self) -> Option<ShardsReport> {
         let (newest, replies) = tokio::join!(
             self.newest_placement(),
@@ -52,6 +52,7 @@ impl Admin {
         let mut report = newest?;
         let mut terms = BTreeMap::new();
         for (node, reported) in replies {
+            report.sizes.merge(&reported.sizes);
             report.placement.roles.insert(node, reported.role);
             report.placement.zones.remove(&node);
             report

@@ -28,6 +28,8 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
             "voters": voters,
             "leader": voters.first(),
             "closed": placement.closed.contains(&shard.id),
+            "bytes": report.sizes.bytes.get(&shard.id),
+            "full": report.sizes.full.contains(&shard.id),
         })
     };
     let shards: Vec<Value> = report.map.shards.iter().map(shard).collect();
@@ -58,7 +60,10 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
 
 /// One row per shard, followed by the roles and the changes in progress.
 pub fn table(report: &ShardsReport) -> String {
-    let mut lines = vec![format!("{:<6} {:<11} {:<8} nodes", "shard", "plane", "leader")];
+    let mut lines = vec![format!(
+        "{:<6} {:<11} {:<8} {:<10} nodes",
+        "shard", "plane", "leader", "size"
+    )];
     for shard in &report.map.shards {
         let leader = report.voters.get(&shard.id).and_then(|voters| voters.first());
         let leader = leader.map_or_else(|| "none".to_owned(), |node| format!("core-{node}"));
@@ -70,10 +75,12 @@ pub fn table(report: &ShardsReport) -> String {
         let pool = report.placement.pools.get(&shard.id);
         let pool = pool.map(|pool| format!(" (pool {pool})")).unwrap_or_default();
         lines.push(format!(
-            "{:<6} {:<11} {leader:<8} {}{pool}{closed}",
+            "{:<6} {:<11} {leader:<8} {:<10} {}{pool}{}{closed}",
             shard.id.0,
             names::plane(shard.plane),
-            names::nodes(&shard.voters)
+            size(report.sizes.bytes.get(&shard.id).copied()),
+            names::nodes(&shard.voters),
+            full_suffix(report, shard.id)
         ));
     }
     let mut roles: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
@@ -99,6 +106,26 @@ pub fn table(report: &ShardsReport) -> String {
     ));
     lines.extend(plan(report).iter().map(|step| format!("in progress: {step}")));
     lines.join("\n")
+}
+
+/// A size, such as `1.5 GiB`.
+pub fn size(bytes: Option<u64>) -> String {
+    let Some(bytes) = bytes else {
+        return "unknown".to_owned();
+    };
+    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
+    match units.into_iter().find(|(_, shift)| bytes >> shift > 0) {
+        Some((unit, shift)) => format!("{:.1} {unit}", bytes as f64 / (1_u64 << shift) as f64),
+        None => format!("{bytes} B"),
+    }
+}
+
+pub fn full_suffix(report: &ShardsReport, shard: ShardId) -> &'static str {
+    if report.sizes.full.contains(&shard) {
+        " (full)"
+    } else {
+        ""
+    }
 }
 
 /// One line for each shard that changes.
