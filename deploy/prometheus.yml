@@ -94,6 +94,15 @@ groups:
         annotations:
           summary: "{{ $value }} shards of {{ $labels.job }} have too many replicas in one zone"
           description: "Run throng ctl shards balance."
+      - alert: ThrongShardsFull
+        expr: |-
+          max by (job) (throng_core_full_pools) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "new channels of {{ $labels.job }} go to full shards, because no open shard has room"
+          description: "Run throng ctl status, which names the pool. Add message shards with throng ctl shards add, or raise storage.shard_full_bytes."
       - alert: ThrongNodeDrained
         expr: |-
           throng_core_node_draining == 1
