@@ -37,6 +37,12 @@
 //!
 //! A group commit above 1 MiB goes straight to LMDB. So does every write to a store of format 1, which has no WAL.
 //!
+//! # Read path
+//!
+//! ```text
+//! write buffer ─► memtable ─► LMDB, if its pages are in the page cache ─► otherwise a miss: fetch on a blocking thread, and repeat
+//! ```
+//!
 //! # Invariants
 //!
 //! * A callback reports a batch durable only after its fsync. After one failed commit, none ever does again.

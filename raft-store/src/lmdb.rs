@@ -283,7 +283,8 @@ fn open_env(data: &Path, map_bytes: usize) -> heed::Result<Env<WithoutTls>> {
     } else {
         EnvFlags::empty()
     };
-    open_env_with(data, map_bytes, flags)
+    // Readahead would read half a megabyte for each page of a random lookup. Scans prefetch their own pages instead.
+    open_env_with(data, map_bytes, flags | EnvFlags::NO_READ_AHEAD)
 }
 
 #[expect(unsafe_code, reason = "opening a memory map is unsafe in heed")]
@@ -291,7 +292,7 @@ fn open_env_with(data: &Path, map_bytes: usize, flags: EnvFlags) -> heed::Result
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.map_size(map_bytes).max_readers(READERS_MAX).max_dbs(4);
     // SAFETY: `NO_SYNC`, an injected bug, gives up only durability. `NO_LOCK` is set with `READ_ONLY` under a shared lock of the
-    // directory, which keeps every writer out.
+    // directory, which keeps every writer out. `NO_READ_AHEAD` is only advice to the kernel.
     unsafe {
         options.flags(flags);
     }

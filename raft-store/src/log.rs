@@ -30,7 +30,9 @@ use crate::raft::health::Health;
 use crate::raft::member::Member;
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 use crate::store::keys::{self, Meta};
+use crate::store::lookup::{Lookup, Miss};
 use crate::store::record::{self, RECORD_HEADER_BYTES, RecordError};
+use crate::store::spool::Spool;
 use crate::store::{Batch, DeferredBatch, Limit, Store, Table, flush, submit_and_wait};
 
 pub use size::LogSize;
@@ -123,6 +125,7 @@ impl Inner {
 struct Shared {
     shard: ShardId,
     store: Arc<dyn Store>,
+    spool: Spool,
     health: Arc<Health>,
     lineages: Arc<Lineages>,
     inner: Arc<Mutex<Inner>>,
@@ -162,6 +165,7 @@ impl LogStore {
     pub(crate) fn load(
         shard: ShardId,
         store: Arc<dyn Store>,
+        spool: Spool,
         health: Arc<Health>,
         lineages: Arc<Lineages>,
     ) -> io::Result<Self> {
@@ -189,6 +193,7 @@ impl LogStore {
             shared: Arc::new(Shared {
                 shard,
                 store,
+                spool,
                 health,
                 lineages,
                 inner: Arc::new(Mutex::new(inner)),
@@ -329,6 +334,38 @@ fn open_entry(store: &dyn Store, health: &Health, key: &[u8], record: &bytes::By
 }
 
 impl LogReader {
+    /// [`Self::entries`], after those that are not in memory were fetched on a blocking thread.
+    async fn fetch_entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
+        if let Some(miss) = self.miss(start, end, bytes) {
+            Box::pin(miss.fetch_on(&self.shared.spool, &self.shared.store)).await;
+        }
+        self.entries(start, end, bytes)
+    }
+
+    fn miss(&self, start: u64, end: u64, bytes: usize) -> Option<Miss> {
+        let tail_from = self
+            .shared
+            .inner
+            .lock()
+            .tail
+            .front()
+            .map(|front| front.entry.log_id.index);
+        let end = end.min(tail_from.unwrap_or(u64::MAX));
+        if start >= end {
+            return None;
+        }
+        let [from, to] = [start, end].map(|index| keys::log(self.shared.shard, index));
+        let records = usize::MAX;
+        let lookup = Lookup::range(Table::Log, &from, &to, Limit { records, bytes });
+        let mut is_cached = true;
+        // An error is left to the read.
+        let _ = self.shared.store.read(&mut |reads| {
+            is_cached = reads.is_cached(lookup);
+            Ok(())
+        });
+        (!is_cached).then(|| lookup.into())
+    }
+
     /// The entries of `start..end` that are in the log, limited to about `bytes`. The first one is returned regardless of its size.
     fn entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
         let shared = &*self.shared;
@@ -445,11 +482,11 @@ impl RaftLogReader<TypeConfig> for LogReader {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        self.entries(start, end, usize::MAX)
+        self.fetch_entries(start, end, usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.entries(start, end, READ_BYTES_MAX)
+        self.fetch_entries(start, end, READ_BYTES_MAX).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

@@ -154,7 +154,13 @@ impl NodeStore {
         let lineages = Arc::clone(&self.lineages);
         let load = move || {
             let health = Arc::new(Health::new(corruption));
-            let log = LogStore::load(shard, Arc::clone(&store), Arc::clone(&health), lineages)?;
+            let log = LogStore::load(
+                shard,
+                Arc::clone(&store),
+                spool.clone(),
+                Arc::clone(&health),
+                lineages,
+            )?;
             let state = ShardState::load(shard, plane, store, health, spool)?;
             Ok((log, Arc::new(state)))
         };

@@ -15,6 +15,7 @@
 //!
 //! The module starts no threads, touches no files and reads only the runtime's clock.
 
+mod page_cache;
 mod store;
 
 use std::fmt;
@@ -35,6 +36,7 @@ use crate::store::{Batch, FailureKind, Op, Store, StoreFailure, Table, closed};
 #[doc(hidden)]
 pub use crate::compat::sim_disk::*;
 pub use crate::store::image::Image;
+use page_cache::PageCache;
 use store::SimStore;
 
 /// The range of a disk's typical fsync latency: from an NVMe drive with a protected write cache to a cloud volume.
@@ -80,6 +82,7 @@ struct Inner {
     failing: bool,
     extra_latency: Duration,
     log_bytes_per_second: Option<NonZeroU64>,
+    page_cache: Option<Arc<PageCache>>,
     commits: u64,
     recorded: Option<Vec<Vec<Batch>>>,
 }
@@ -116,6 +119,7 @@ impl SimDisk {
                     failing: false,
                     extra_latency: Duration::ZERO,
                     log_bytes_per_second: None,
+                    page_cache: None,
                     commits: 0,
                     recorded: None,
                 }),
@@ -238,6 +242,12 @@ impl SimDisk {
     /// Limits the bandwidth for Raft log entries, so that a larger commit takes longer. Without it, size costs no time.
     pub fn limit_log_bandwidth(&self, bytes_per_second: NonZeroU64) {
         self.shared.inner.lock().log_bytes_per_second = Some(bytes_per_second);
+    }
+
+    /// From now on, the reads of one key in `one_in` miss the page cache unless that key was read recently.
+    #[doc(hidden)]
+    pub fn set_cold_reads(&self, one_in: NonZeroU64) {
+        self.shared.inner.lock().page_cache = Some(Arc::new(PageCache::new(one_in)));
     }
 
     /// The number of completed fsyncs since the disk was created.

@@ -9,6 +9,7 @@
 //! overlay only under the write lock.
 
 pub(crate) mod cache;
+pub(crate) mod cold;
 pub(crate) mod digest;
 mod overlay;
 pub(crate) mod view;
@@ -207,19 +208,22 @@ impl ShardState {
         let generation = self.live.read().applied.generation;
         let before = RangeDeleter::new(keys::generation(shard, 0), keys::generation(shard, generation));
         let after = RangeDeleter::new(keys::generation_end(shard, generation), keys::state_end(shard));
-        for mut deleter in [before, after] {
-            loop {
-                let store = Arc::clone(&self.store);
-                let next = move || Ok((deleter.next_batch(&*store)?, deleter));
-                let (batch, remaining) = self.spool.run(next).await?;
-                let Some(batch) = batch else {
-                    break;
-                };
-                deleter = remaining;
-                submit_and_wait(&*self.store, batch).await?;
-            }
+        self.delete_all(before).await?;
+        self.delete_all(after).await
+    }
+
+    /// Deletes a range batch by batch, and scans it on a blocking thread.
+    pub async fn delete_all(&self, mut deleter: RangeDeleter) -> io::Result<()> {
+        loop {
+            let store = Arc::clone(&self.store);
+            let next = move || Ok((deleter.next_batch(&*store)?, deleter));
+            let (Some(batch), remaining) = self.spool.run(next).await? else {
+                return Ok(());
+            };
+            deleter = remaining;
+            submit_and_wait(&*self.store, batch).await?;
+            self.snapshot_steps.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(())
     }
 
     /// Runs `work` with a consistent view, under the overlay's read lock.

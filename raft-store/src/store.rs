@@ -10,6 +10,8 @@ pub mod export;
 pub mod group_commit;
 pub(crate) mod image;
 pub(crate) mod keys;
+#[doc(hidden)]
+pub mod lookup;
 pub(crate) mod merged;
 pub mod metrics;
 pub(crate) mod random;
@@ -32,6 +34,7 @@ use throng_protocol::model::ClusterVersion;
 use tokio::sync::watch;
 
 use self::export::Selection;
+use self::lookup::Lookup;
 use self::metrics::StoreMetrics;
 #[doc(hidden)]
 pub use crate::compat::store::*;
@@ -271,6 +274,12 @@ pub trait Reads {
 
     /// Records with `from <= key < to`, descending.
     fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure>;
+
+    /// Whether a read would be served from memory, without waiting for the disk. It is a hint, and never blocks itself.
+    #[doc(hidden)]
+    fn is_cached(&self, _lookup: Lookup<'_>) -> bool {
+        true
+    }
 }
 
 /// Runs once: with `Ok` after the batch and all before it are on the disk, or with the error that

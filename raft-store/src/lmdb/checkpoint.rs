@@ -20,15 +20,17 @@ use parking_lot::{Condvar, Mutex};
 use throng_protocol::model::ClusterVersion;
 
 use super::packing::packed;
+use super::pages::residency::PageMap;
 use super::reads::HeedReads;
 use super::sizes::SizeTracker;
 use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_FORMAT, disk_full, failure, wal_position};
 use crate::store::dir::StoreDir;
 use crate::store::group_commit::CommitBackend;
+use crate::store::lookup::Lookup;
 use crate::store::metrics::StoreMetrics;
 use crate::store::sizes::StateSizes;
-use crate::store::{DeferredBatch, FailureKind, OnDurable, Op, StoreFailure, closed};
+use crate::store::{DeferredBatch, FailureKind, Limit, OnDurable, Op, StoreFailure, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
 use crate::wal::{self, Wal};
 
@@ -48,6 +50,12 @@ const RECORD_BYTES_MAX: usize = 1024 * 1024;
 /// A group commit bypasses the WAL if one of its range deletes covers this many keys or more.
 const RANGE_KEYS_MAX: usize = 1_024;
 
+/// How much of a range is prefetched before it is deleted.
+const RANGE_PREFETCH: Limit = Limit {
+    records: usize::MAX,
+    bytes: 256 * 1024 * 1024,
+};
+
 /// Runs a durability callback with its result.
 type Notifier = Box<dyn Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync>;
 
@@ -56,6 +64,7 @@ pub(super) struct Disk {
     env: Env<WithoutTls>,
     tables: Tables,
     pub sizes: SizeTracker,
+    pages: Option<PageMap>,
     /// Changes that are not checkpointed yet.
     memtable: Memtable,
     wal: Mutex<Option<OpenWal>>,
@@ -109,6 +118,7 @@ impl Disk {
         metrics: Arc<StoreMetrics>,
     ) -> io::Result<Self> {
         let disk = Self {
+            pages: PageMap::locate(&env),
             env,
             tables,
             sizes,
@@ -232,7 +242,20 @@ impl Disk {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            pages: self.pages.as_ref(),
+            is_probed: Default::default(),
         })
+    }
+
+    /// Prefetches the ranges that `ops` delete, such as an old part of a Raft log.
+    fn prefetch_deleted(&self, ops: &mut dyn Iterator<Item = &Op>) {
+        for op in ops {
+            if let Op::DeleteRange { table, from, to } = op
+                && let Ok(reads) = self.reads()
+            {
+                reads.prefetch(Lookup::range(*table, from, to, RANGE_PREFETCH));
+            }
+        }
     }
 
     /// Waits until LMDB has everything that is durable now. After a failure LMDB may lack late changes, which can be recomputed.
@@ -326,6 +349,7 @@ impl Disk {
         if let Some(failure) = self.failure() {
             return Err(failure);
         }
+        self.prefetch_deleted(&mut ops.iter().copied());
         let mut wal = self.wal.lock();
         let next = wal.as_ref().map(|wal| {
             let lsn = wal.last.lsn + 1;
@@ -381,6 +405,7 @@ impl Disk {
             self.commit(None, |txn, sizes| {
                 let mut batches = deferred.into_iter().map(DeferredBatch::build);
                 batches.try_for_each(|batch| {
+                    self.prefetch_deleted(&mut batch.ops().iter());
                     self.tables
                         .apply(txn, sizes, &mut packed(batch.ops()).map(Into::into))
                 })

@@ -7,6 +7,7 @@
 //! The check is read-only and does not interpret records.
 
 pub(super) mod layout;
+pub(super) mod residency;
 
 use std::cmp::Ordering;
 use std::fs::File;

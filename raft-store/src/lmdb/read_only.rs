@@ -94,6 +94,8 @@ impl ReadOnlyStore {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            pages: None,
+            is_probed: Default::default(),
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Snapshot reads that merge the memtable over an LMDB read transaction.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::ops::Bound;
 
@@ -7,8 +8,10 @@ use bytes::Bytes;
 use heed::types::DecodeIgnore;
 use heed::{RoTxn, WithoutTls};
 
+use super::pages::residency::PageMap;
 use super::{Tables, failure};
 use crate::store::keys::successor;
+use crate::store::lookup::Lookup;
 use crate::store::merged::{Item, order};
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
 use crate::wal::memtable::View;
@@ -18,6 +21,10 @@ pub(super) struct HeedReads<'a> {
     pub txn: RoTxn<'a, WithoutTls>,
     pub tables: Tables,
     pub memtable: View,
+    /// `None` for a store that relies on the kernel's readahead.
+    pub pages: Option<&'a PageMap>,
+    /// Whether the last probe has found its pages resident. The read that follows it needs no prefetch.
+    pub is_probed: Cell<bool>,
 }
 
 type RawRecord<'a> = heed::Result<(&'a [u8], &'a [u8])>;
@@ -48,6 +55,13 @@ impl HeedReads<'_> {
         Ok((keys.len() < max).then_some(keys))
     }
 
+    /// Reads the pages of a range into memory, with many requests in flight.
+    pub fn prefetch(&self, lookup: Lookup<'_>) {
+        if let Some(pages) = self.pages.filter(|_| !self.is_probed.take()) {
+            pages.prefetch(&self.txn, lookup);
+        }
+    }
+
     fn read(
         &self,
         table: Table,
@@ -58,6 +72,10 @@ impl HeedReads<'_> {
         if from >= to {
             return Ok(Records::new());
         }
+        self.prefetch(Lookup {
+            is_reverse: reverse,
+            ..Lookup::range(table, from, to, limit)
+        });
         let range = (Bound::Included(from), Bound::Excluded(to));
         let stored = self.tables.get(table);
         if reverse {
@@ -131,6 +149,14 @@ impl Reads for HeedReads<'_> {
 
     fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
         self.read(table, (from, to), limit, true)
+    }
+
+    fn is_cached(&self, lookup: Lookup<'_>) -> bool {
+        self.is_probed.set(
+            self.pages
+                .is_none_or(|pages| pages.is_resident(&self.txn, lookup)),
+        );
+        self.is_probed.get()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use throng_protocol::ids::ShardId;
 use throng_state::{View, ViewError};
 
@@ -10,6 +11,11 @@ use crate::raft::member::Member;
 use crate::snapshot::SnapshotReceiver;
 use crate::state::ShardState;
 use crate::state::digest::DigestOutcome;
+use crate::store::StoreFailure;
+use crate::store::lookup::{Miss, cold_read};
+
+/// A read that can move to another thread.
+type OwnedRead = Box<dyn FnMut(&dyn View) + Send>;
 
 /// A cheap handle that reads a replica's applied state, durable or not. The state may be stale: for a linearizable read, the caller
 /// must first confirm leadership through Raft.
@@ -52,9 +58,40 @@ impl StateReader {
         ids.collect()
     }
 
-    /// Runs `work` with a consistent view and its applied index. This blocks the shard's `apply`, so `work` must be short.
+    /// Runs `work` with a consistent view and its applied index. This blocks the shard's `apply`, also while it waits for the disk, so
+    /// `work` must be short.
     pub fn read<R>(&self, work: impl FnOnce(&dyn View, u64) -> R) -> R {
         self.state.with_view(|view| work(view, view.index()))
+    }
+
+    /// Like [`Self::read`], but never waits for the disk. After a miss, discard what `work` has computed, [fetch](Self::fetch) and retry.
+    #[doc(hidden)]
+    pub fn try_read(&self, work: &mut dyn FnMut(&dyn View)) -> Result<(), Miss> {
+        self.state.try_with_view(work)
+    }
+
+    /// Brings the data of a miss into memory, on a blocking thread.
+    #[doc(hidden)]
+    pub fn fetch(&self, miss: Miss) -> BoxFuture<'static, ()> {
+        let (spool, store) = (self.state.spool.clone(), Arc::clone(&self.state.store));
+        Box::pin(async move { miss.fetch_on(&spool, &store).await })
+    }
+
+    /// Like [`Self::read`], but blocks only the calling thread and not the shard. It copies the shard's write buffer.
+    #[doc(hidden)]
+    pub fn read_frozen(&self, work: &mut dyn FnMut(&dyn View)) -> Result<(), StoreFailure> {
+        self.state.with_frozen_view(work)
+    }
+
+    /// [`Self::read_frozen`] on a blocking thread. `work` is dropped without a call if the store has failed.
+    #[doc(hidden)]
+    pub fn spawn_frozen(&self, mut work: OwnedRead) -> BoxFuture<'static, ()> {
+        let state = Arc::clone(&self.state);
+        Box::pin(async move {
+            let owned = Arc::clone(&state);
+            let read = move || drop(owned.with_frozen_view(&mut work));
+            cold_read(&state.spool, &*state.store, Box::new(read)).await;
+        })
     }
 
     /// The digest that the `Digest` command at `index` has started. `None` if the replica has not applied that entry since it was

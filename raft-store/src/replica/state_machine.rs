@@ -3,27 +3,34 @@
 //! `apply` runs the pure function of `throng-state`, puts the changed records into the overlay and replies. The records of many entries
 //! are flushed later, with the applied position, as one [late](crate::store::Store::submit_late) batch that no reply waits for. State
 //! lost in a crash is reapplied from the log, which is not purged until that state is durable.
+//!
+//! A command whose records are not in memory is evaluated on a blocking thread, without the shard's lock. Later entries wait for it.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use throng_planted::injected_bug;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId};
 use throng_state::limits::Bounds;
-use throng_state::{Effect, ListChange, Outgoing};
+use throng_state::{ApplyError, Effect, ListChange, Outgoing};
+use tokio::sync::oneshot;
 
 use crate::log::put_meta;
 use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{RecordReader, Snapshot, SnapshotData, SpooledSnapshot};
 use crate::state::cache::ReadCache;
+use crate::state::cold::PausedView;
 use crate::state::view::{ApplyView, FailureTrackingReads, LiveView};
 use crate::state::{BufferStatus, LiveState, RangeDeleter, ShardState};
 use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
+use crate::store::lookup::cold_read;
 use crate::store::record;
 use crate::store::{Batch, Reads, Table, flush, submit_and_wait};
 
@@ -97,6 +104,9 @@ struct ApplyPass {
     buffered: BufferStatus,
 }
 
+/// The result of the pure function for one entry.
+type Evaluation = Result<Vec<Effect>, ApplyError>;
+
 impl StateMachine {
     pub(crate) fn new(state: Arc<ShardState>, observer: Arc<dyn Observer>, bounds: Bounds) -> Self {
         Self {
@@ -107,14 +117,15 @@ impl StateMachine {
         }
     }
 
-    /// Applies entries in memory, and stops at the first error.
+    /// Applies entries in memory. Stops at the first error, and before the first entry that needs the disk. `evaluated` is the result
+    /// of [`Self::evaluate_cold`] for the first entry.
     fn apply_all(
         &mut self,
-        entries: Vec<io::Result<EntryResponder<TypeConfig>>>,
+        entries: &mut VecDeque<io::Result<EntryResponder<TypeConfig>>>,
+        mut evaluated: Option<Evaluation>,
         pass: &mut ApplyPass,
     ) -> io::Result<()> {
         let state = Arc::clone(&self.state);
-        let mut entries = entries.into_iter();
         let mut responses = Vec::with_capacity(entries.len());
         let mut applied = Ok(());
         let mut live = state.live.write();
@@ -122,12 +133,23 @@ impl StateMachine {
         // The read transaction starts after the lock is taken, so it sees every record that has left the overlay.
         let read = state.store.read(&mut |reads| {
             let reads = FailureTrackingReads::new(reads);
-            applied = entries.by_ref().try_for_each(|next| {
-                let (entry, responder) = next?;
-                let reply = self.apply_one(&entry, &mut live, &reads, pass)?;
-                responses.extend(responder.map(|responder| (responder, reply)));
-                Ok(())
-            });
+            while applied.is_ok()
+                && let Some(next) = entries.pop_front()
+            {
+                let (entry, responder) = match state.health.check_io().and(next) {
+                    Ok(next) => next,
+                    Err(error) => {
+                        applied = Err(error);
+                        break;
+                    }
+                };
+                let Some(effects) = evaluated.take().or_else(|| self.evaluate(&entry, &live, &reads)) else {
+                    entries.push_front(Ok((entry, responder)));
+                    break;
+                };
+                let reply = self.apply_one(&entry, effects, &mut live, pass);
+                applied = reply.map(|reply| responses.extend(responder.map(|responder| (responder, reply))));
+            }
             // Return read failures to the store, which must fail if it is corrupt.
             reads.end()
         });
@@ -142,28 +164,50 @@ impl StateMachine {
         read.map_err(io::Error::from).and(applied)
     }
 
+    /// Computes the effects of an entry; `None` if that would wait for the disk.
+    fn evaluate(&mut self, entry: &Entry, live: &LiveState, reads: &dyn Reads) -> Option<Evaluation> {
+        let EntryPayload::Normal(command) = &entry.payload else {
+            return Some(Ok(Vec::new()));
+        };
+        let miss = OnceCell::new();
+        let view = ApplyView {
+            view: LiveView::new(&self.state, live)
+                .with_reads(reads)
+                .non_blocking(&miss),
+            cache: RefCell::new(&mut self.cache),
+        };
+        let index = entry.log_id.index;
+        let effects = throng_state::apply_within(&self.bounds, self.state.plane, &view, index, &command.0);
+        miss.get().is_none().then_some(effects)
+    }
+
+    /// Computes the effects of the next command on a blocking thread.
+    async fn evaluate_cold(&self, index: u64, command: Bytes) -> io::Result<Evaluation> {
+        let (state, bounds) = (Arc::clone(&self.state), self.bounds);
+        let (sender, evaluated) = oneshot::channel();
+        let evaluate = move || {
+            let view = PausedView(&state);
+            let _ = sender.send(throng_state::apply_within(
+                &bounds,
+                state.plane,
+                &view,
+                index,
+                &command,
+            ));
+        };
+        cold_read(&self.state.spool, &*self.state.store, Box::new(evaluate)).await;
+        evaluated.await.map_err(io::Error::other)
+    }
+
     fn apply_one(
         &mut self,
         entry: &Entry,
+        effects: Evaluation,
         live: &mut LiveState,
-        reads: &dyn Reads,
         pass: &mut ApplyPass,
     ) -> io::Result<ReplyBytes> {
-        self.state.health.check_io()?;
-        let effects = match &entry.payload {
-            EntryPayload::Blank | EntryPayload::Membership(_) => Vec::new(),
-            EntryPayload::Normal(command) => {
-                let view = LiveView::new(&self.state, live).with_reads(reads);
-                let view = ApplyView {
-                    view,
-                    cache: RefCell::new(&mut self.cache),
-                };
-                let plane = self.state.plane;
-                let index = entry.log_id.index;
-                throng_state::apply_within(&self.bounds, plane, &view, index, &command.0)
-                    .map_err(|error| io::Error::other(self.state.health.stop(&error.to_string())))?
-            }
-        };
+        let effects =
+            effects.map_err(|error| io::Error::other(self.state.health.stop(&error.to_string())))?;
         let mut reply = ReplyBytes::default();
         let mut written = 0;
         // Check all keys before the first change, so that an entry is applied atomically.
@@ -257,15 +301,11 @@ impl StateMachine {
 
     async fn clear(&self, generation: u32) -> io::Result<()> {
         let shard = self.state.shard;
-        let mut deleter = RangeDeleter::new(
+        let deleter = RangeDeleter::new(
             keys::generation(shard, generation),
             keys::generation_end(shard, generation),
         );
-        while let Some(batch) = deleter.next_batch(&*self.state.store)? {
-            submit_and_wait(&*self.state.store, batch).await?;
-            self.state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
+        self.state.delete_all(deleter).await
     }
 }
 
@@ -298,11 +338,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let mut chunks = entries.ready_chunks(APPLY_CHUNK);
         while let Some(entries) = chunks.next().await {
             let is_full = entries.len() == APPLY_CHUNK;
-            let mut pass = ApplyPass::default();
-            let applied = self.apply_all(entries, &mut pass);
-            // Entries that were applied before an error have been answered, so they must still be flushed.
-            self.finish(pass).await?;
-            applied?;
+            let (mut entries, mut evaluated) = (VecDeque::from(entries), None);
+            while !entries.is_empty() {
+                let mut pass = ApplyPass::default();
+                let applied = self.apply_all(&mut entries, evaluated.take(), &mut pass);
+                // Entries that were applied before an error have been answered, so they must still be flushed.
+                self.finish(pass).await?;
+                applied?;
+                if let Some(Ok((entry, _))) = entries.front_mut()
+                    && let EntryPayload::Normal(command) = &entry.payload
+                {
+                    evaluated = Some(self.evaluate_cold(entry.log_id.index, command.0.clone()).await?);
+                }
+            }
             if is_full {
                 // Yield between chunks. A replica that catches up has thousands of entries ready at once, and would otherwise delay the
                 // heartbeats of all shards, which run on the same threads.

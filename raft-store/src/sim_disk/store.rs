@@ -107,7 +107,12 @@ impl Drop for SimStore {
 
 impl Store for SimStore {
     fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure> {
-        work(&*self.disk.live(self.epoch)?)
+        let image = self.disk.live(self.epoch)?;
+        let page_cache = self.disk.shared.inner.lock().page_cache.clone();
+        match page_cache {
+            Some(page_cache) => work(&page_cache.over(&image)),
+            None => work(&*image),
+        }
     }
 
     fn submit(&self, batch: Batch, on_durable: OnDurable) {

@@ -1,6 +1,6 @@
 //! Read views of a shard's applied state, which merge the overlay over the store. The caller holds the overlay's lock.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
@@ -10,6 +10,7 @@ use throng_state::{View, ViewError};
 use crate::state::cache::{KEY_NUMBER_BYTES, Lookup, ReadCache};
 use crate::state::{LiveState, ShardState};
 use crate::store::keys;
+use crate::store::lookup::{Lookup as StoreLookup, Miss};
 use crate::store::merged::order;
 use crate::store::record;
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
@@ -20,6 +21,8 @@ pub(crate) struct LiveView<'a> {
     live: &'a LiveState,
     /// A read transaction that was opened while this lock was held. Without one, each read opens its own.
     reads: Option<&'a dyn Reads>,
+    /// If set, a read that would wait for the disk fails, and the first such read is stored here.
+    miss: Option<&'a OnceCell<Miss>>,
 }
 
 impl<'a> LiveView<'a> {
@@ -28,6 +31,15 @@ impl<'a> LiveView<'a> {
             state,
             live,
             reads: None,
+            miss: None,
+        }
+    }
+
+    /// Makes a read fail instead of waiting for the disk. If `miss` is set afterwards, the results of all reads must be discarded.
+    pub fn non_blocking(self, miss: &'a OnceCell<Miss>) -> Self {
+        Self {
+            miss: Some(miss),
+            ..self
         }
     }
 
@@ -44,17 +56,26 @@ impl<'a> LiveView<'a> {
         self.live.applied.log_id.map_or(0, |log_id| log_id.index)
     }
 
-    fn read<R>(&self, read: impl Fn(&dyn Reads) -> Result<R, StoreFailure>) -> Result<R, ViewError> {
+    /// Runs `read`, which makes the call that `lookup` describes.
+    fn read<R>(
+        &self,
+        lookup: StoreLookup<'_>,
+        read: impl Fn(&dyn Reads) -> Result<R, StoreFailure>,
+    ) -> Result<R, ViewError> {
         let mut result = None;
+        let mut work = |reads: &dyn Reads| {
+            match self.miss {
+                Some(miss) if !reads.is_cached(lookup) => _ = miss.set(lookup.into()),
+                _ => result = Some(read(reads)?),
+            }
+            Ok(())
+        };
         let done = match self.reads {
-            Some(reads) => read(reads).map(|read| result = Some(read)),
-            None => self.state.store.read(&mut |reads| {
-                result = Some(read(reads)?);
-                Ok(())
-            }),
+            Some(reads) => work(reads),
+            None => self.state.store.read(&mut work),
         };
         done.map_err(|failure| ViewError(failure.to_string()))?;
-        Ok(result.expect("invariant: a store that reports no failure has done the work"))
+        result.ok_or_else(|| ViewError("the record is not in memory".to_owned()))
     }
 
     fn check(&self) -> Result<(), ViewError> {
@@ -78,14 +99,11 @@ impl<'a> LiveView<'a> {
         let generation = self.live.applied.generation;
         let from = keys::state(shard, generation, from);
         let to = keys::state(shard, generation, to);
-        let limit = Limit::records(records);
-        let page = self.read(|reads| {
-            if reverse {
-                reads.scan_back(Table::State, &from, &to, limit)
-            } else {
-                reads.scan(Table::State, &from, &to, limit)
-            }
-        })?;
+        let lookup = StoreLookup {
+            is_reverse: reverse,
+            ..StoreLookup::range(Table::State, &from, &to, Limit::records(records))
+        };
+        let page = self.read(lookup, |reads| lookup.scan(reads))?;
         page.iter()
             .map(|(key, record)| Ok((keys::state_inner(key), self.open(key, record)?)))
             .collect()
@@ -155,7 +173,8 @@ impl View for LiveView<'_> {
             return Ok(unflushed.map(Bytes::copy_from_slice));
         }
         let key = keys::state(self.state.shard, self.live.applied.generation, key);
-        match self.read(|reads| reads.get(Table::State, &key))? {
+        let lookup = StoreLookup::point(Table::State, &key);
+        match self.read(lookup, |reads| reads.get(Table::State, &key))? {
             Some(record) => self.open(&key, &record).map(Some),
             None => Ok(None),
         }
@@ -208,6 +227,10 @@ impl Reads for FailureTrackingReads<'_> {
 
     fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
         self.track(self.reads.scan_back(table, from, to, limit))
+    }
+
+    fn is_cached(&self, lookup: StoreLookup<'_>) -> bool {
+        self.reads.is_cached(lookup)
     }
 }
 

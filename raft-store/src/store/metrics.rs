@@ -29,6 +29,9 @@ pub struct StoreMetrics {
     pub records_read: AtomicU64,
     /// State records that applied commands have put or deleted.
     pub records_written: AtomicU64,
+    /// Reads that were moved to a blocking thread because their data was not in memory.
+    #[doc(hidden)]
+    pub cold_reads: AtomicU64,
     /// Group commits, from their start to the end of their fsync.
     #[doc(hidden)]
     pub writes: Operations,

@@ -6,6 +6,7 @@
 
 mod apply;
 mod backup;
+mod cold;
 mod contract;
 mod crash_points;
 mod damage;

@@ -272,6 +272,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-power", &["throng-tools"]),
     ("throng-transport", &["throng-tools"]),
     ("throng-core", &["throng-tools"]),
+    ("throng-raft-store", &["throng-tools"]),
     (
         "throng-server-api",
         &[

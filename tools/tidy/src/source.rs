@@ -14,6 +14,10 @@ const UNSAFE_IN: &[(&str, &str)] = &[
         "opening a memory map and writing through a cursor are unsafe in heed",
     ),
     (
+        "raft-store/src/lmdb/pages/residency.rs",
+        "heed has no access to LMDB's pages, and rustix does not have `mincore`",
+    ),
+    (
         "cli/allocator/src/code_pages.rs",
         "rustix does not have `MADV_COLLAPSE`",
     ),

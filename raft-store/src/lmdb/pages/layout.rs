@@ -73,7 +73,7 @@ impl Tree {
 
     const BYTES: usize = 48;
 
-    fn read(bytes: &[u8], flags: u16) -> Option<Self> {
+    pub(super) fn read(bytes: &[u8], flags: u16) -> Option<Self> {
         (u16_at(bytes, 4)? == flags).then_some(())?;
         Some(Self {
             depth: u16_at(bytes, 6)?,
