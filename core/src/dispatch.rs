@@ -82,6 +82,7 @@ pub(crate) use context::Context;
 use message::ShardChannel;
 
 use crate::refusal::refused;
+use crate::shard::cold_reads;
 
 /// Whether a request is a client's creation of a group, which `clients_create_groups` can forbid.
 fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
@@ -127,10 +128,17 @@ fn execute(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output 
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
-        } => Either::Left(message::append(ctx, peer, shard, append)),
+        } => match append.qualities.as_deref().and_then(|options| options.thread) {
+            None => Either::Left(message::append(ctx, peer, shard, append)),
+            Some(root) => Either::Right(message::reply(ctx, peer, shard, append, root.seq).boxed()),
+        },
         // Boxed, so that the future of an append is not as large as the largest of these.
-        request => Either::Right(execute_other(ctx, peer, request).boxed()),
+        request => Either::Right(execute_charged(ctx, peer, request)),
     }
+}
+
+fn execute_charged(ctx: &Context, peer: PeerId, request: Request) -> BoxFuture<'_, ReplyResult> {
+    cold_reads::charged_to(request.spec().flow(), execute_other(ctx, peer, request)).boxed()
 }
 
 async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyResult {
@@ -242,7 +250,7 @@ async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardReq
 /// Executes a request that a handler sends to a shard which this node leads.
 fn handle_leaf(ctx: &Context, request: Request) -> BoxFuture<'_, ReplyResult> {
     if request.spec().is_leaf {
-        execute_other(ctx, PeerId::Core(ctx.cluster.id()), request).boxed()
+        execute_charged(ctx, PeerId::Core(ctx.cluster.id()), request)
     } else {
         ready(Err(refused(Code::Internal, "not a request between core nodes"))).boxed()
     }

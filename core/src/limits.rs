@@ -38,6 +38,25 @@ pub const READ_QUEUE: Bounds = Bounds {
     backlog: 4 * REQUESTS_IN_FLIGHT_PER_LANE,
 };
 
+/// A node's reads that wait for the disk, each on a thread of its own. The capacity is a queue depth that saturates a cloud volume and
+/// leaves room for the WAL's writes.
+pub(crate) const COLD_READ_QUEUE: Bounds = Bounds {
+    capacity: 16,
+    reserve: 16,
+    backlog: 4 * REQUESTS_IN_FLIGHT_PER_LANE,
+};
+
+/// How often a query is repeated after a cache miss, before it runs on a frozen view instead. Each repetition redoes the earlier reads,
+/// while a frozen view copies the shard's write buffer. A page of history has about five misses.
+pub(crate) const COLD_READ_ATTEMPTS_MAX: usize = 32;
+
+/// The same on a runtime with one thread, which a frozen view blocks: more than the records of any query. It is reached only if pages
+/// are evicted as fast as they are fetched.
+pub(crate) const SINGLE_THREAD_COLD_READ_ATTEMPTS_MAX: usize = 4_096;
+
+/// The wait of a background task after the pool of cold reads has refused it.
+pub(crate) const COLD_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
+
 /// The searches that a node coordinates at once. They mostly wait, each with about a page of hits per shard in memory.
 pub(crate) const SEARCH_GROUP_QUEUE: Bounds = Bounds {
     capacity: 64,

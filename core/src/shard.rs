@@ -6,6 +6,7 @@
 mod ban_scan;
 mod burst;
 pub(crate) mod change_log;
+pub(crate) mod cold_reads;
 mod compaction;
 pub(crate) mod disk_monitor;
 mod drafts;
@@ -53,6 +54,7 @@ pub(crate) struct ShardContext {
     /// The interval of retention passes, and of checks for deleted data and for log compaction.
     pub retention_interval: Duration,
     pub counters: Counters,
+    pub cold_reads: Arc<cold_reads::ColdReads>,
     pub disk: Arc<disk_monitor::DiskMonitor>,
     pub events: EventRecorder,
     pub indexing: indexer::IndexerShared,

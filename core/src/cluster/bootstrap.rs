@@ -82,11 +82,11 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, meta: Arc<Replica>) {
 
 /// Loads the cluster metadata from the meta replica. Returns whether the cluster is bootstrapped.
 fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
-    let Ok(Some(state)) = meta.read(ClusterState::read) else {
+    let Ok(Some(state)) = meta.read_blocking(ClusterState::read) else {
         return false;
     };
     // A failed read has stopped the replica.
-    let _ = meta.read(|view| cluster.shards.context().events.load(view));
+    let _ = meta.read_blocking(|view| cluster.shards.context().events.load(view));
     cluster.identity.adopt_from_keys(&state);
     cluster.peers.apply_local_map(&state.map);
     if cluster.metadata.set(state) {

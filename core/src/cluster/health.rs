@@ -260,7 +260,7 @@ impl Cluster {
         overview.shard_bytes = self.local_sizes().bytes;
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
-            .and_then(|meta| meta.read(query::erasure_jobs).ok())
+            .and_then(|meta| meta.read_blocking(query::erasure_jobs).ok())
             .unwrap_or_default();
         let oldest_ms = jobs.iter().map(|job| job.requested_ms).min();
         overview.erasures = jobs.len() as u64;

@@ -88,7 +88,7 @@ pub(crate) async fn handle_request(cluster: &Cluster, request: NodesRequest) -> 
         NodesRequest::MayForm(shard) => {
             let meta = cluster.replica(META_SHARD)?;
             meta.linearize().await?;
-            NodesReply::Allowed(!meta.read(query::placement)?.is_formed(shard))
+            NodesReply::Allowed(!meta.read(query::placement).await?.is_formed(shard))
         }
         NodesRequest::MayDelete { shard, node } => {
             let replica = cluster.replica(shard)?;
@@ -105,7 +105,7 @@ pub(crate) async fn handle_request(cluster: &Cluster, request: NodesRequest) -> 
 pub(crate) async fn confirmed_state(cluster: &Cluster) -> Result<ClusterState, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    let state = meta.read(ClusterState::read)?;
+    let state = meta.read(ClusterState::read).await?;
     state.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
 }
 
@@ -172,7 +172,7 @@ async fn gather_view(cluster: &Cluster, state: &ClusterState) -> ClusterView {
         placement: state.placement.clone(),
         nodes,
         leaving: Vec::new(),
-        former: meta.and_then(|meta| meta.read(query::past_nodes).ok().flatten()),
+        former: meta.and_then(|meta| meta.read_blocking(query::past_nodes).ok().flatten()),
     };
     let others: Vec<NodeId> = view.voters().filter(|node| !view.map.has(*node)).collect();
     for id in others.iter().copied() {

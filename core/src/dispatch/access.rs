@@ -14,12 +14,14 @@ use crate::refusal::refused;
 pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, query: AccessQuery) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let found = replica.read(|view| {
-        Ok(match query::group_info(view, app, group)? {
-            Some(_) => Some(query_access(view, GroupRef { app, group }, &query)?),
-            None => None,
+    let found = replica
+        .read(|view| {
+            Ok(match query::group_info(view, app, group)? {
+                Some(_) => Some(query_access(view, GroupRef { app, group }, &query)?),
+                None => None,
+            })
         })
-    })?;
+        .await?;
     match found {
         None => Err(group_unknown(group)),
         Some(Some(reply)) => Ok(Reply::Access(reply)),
@@ -49,7 +51,9 @@ pub(super) async fn accessible(
     channels.truncate(MENTIONS_PAGE_MAX as usize);
     let replica = ctx.cluster.group_replica(group.app, group.group)?;
     replica.linearize().await?;
-    let accessible = replica.read(|view| query::accessible(view, group, number, &channels))?;
+    let accessible = replica
+        .read(|view| query::accessible(view, group, number, &channels))
+        .await?;
     Ok(Reply::Accessible(accessible))
 }
 
@@ -63,16 +67,19 @@ pub(super) async fn member_channels(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(scope.app, scope.group)?;
     replica.linearize().await?;
-    let Some(group) = replica.read(|view| query::group_info(view, scope.app, scope.group))? else {
+    let Some(group) = replica
+        .read(|view| query::group_info(view, scope.app, scope.group))
+        .await?
+    else {
         return Err(group_unknown(scope.group));
     };
     let mut channels = Vec::new();
     loop {
         // Read one extra channel, to determine `more`.
         let limit = CHANNELS_LISTED_MAX + 1 - channels.len();
-        let page = replica.read(|view| {
-            query::member_channels(view, scope.app, scope.group, number, after.as_ref(), limit)
-        })?;
+        let page = replica
+            .read(|view| query::member_channels(view, scope.app, scope.group, number, after.as_ref(), limit))
+            .await?;
         let Some(page) = page else {
             let text = format!("only members of {} may list its channels", scope.group);
             return Err(refused(Code::NotMember, text));
@@ -87,7 +94,8 @@ pub(super) async fn member_channels(
     channels.truncate(CHANNELS_LISTED_MAX);
     let default = group.default_channel.as_slice();
     let default = replica
-        .read(|view| query::accessible(view, scope, number, default))?
+        .read(|view| query::accessible(view, scope, number, default))
+        .await?
         .pop();
     Ok(Reply::MemberChannels {
         channels,

@@ -100,7 +100,7 @@ async fn admit_and_commit(
     };
     // Before the state is read: an earlier attempt is then either applied or recorded as unresolved.
     let mut attempt = ctx.attempts.begin(&admission, id).await?;
-    let is_free = match replica.read(|view| query::forecast(view, write))? {
+    let is_free = match replica.read(|view| query::forecast(view, write)).await? {
         Forecast::Stored(_) if injected_bug!("limit_before_dedupe") => false,
         Forecast::Stored(reply) => {
             attempt.is_charged = false;
@@ -182,7 +182,7 @@ async fn commit(
 /// Returns the refusal of a write if a linearizable read confirms it.
 async fn confirm_refusal(replica: &Replica, write: &MessageCommand) -> Result<(), Refusal> {
     replica.linearize().await?;
-    match replica.read(|view| query::forecast(view, write))? {
+    match replica.read(|view| query::forecast(view, write)).await? {
         Forecast::Refused(reply) => accepted(reply).map(drop),
         _ => Ok(()),
     }

@@ -21,12 +21,16 @@ pub(super) async fn execute(ctx: &Context, request: AppsRequest) -> ReplyResult 
             // A lease read costs no message, and every edge polls twice a second.
             meta.check_lease().await?;
             AppsReply::TokenKeys(
-                meta.read(|view| apps.iter().map(|app| query::app_keys(view, app)).collect())?,
+                meta.read(|view| apps.iter().map(|app| query::app_keys(view, app)).collect())
+                    .await?,
             )
         }
         AppsRequest::List { after } => {
             meta.linearize().await?;
-            AppsReply::List(meta.read(|view| query::apps(view, after.as_ref(), APPS_PAGE_MAX))?)
+            AppsReply::List(
+                meta.read(|view| query::apps(view, after.as_ref(), APPS_PAGE_MAX))
+                    .await?,
+            )
         }
         AppsRequest::Change { app, change } => {
             // A new cluster has its initial version only once it has a map.

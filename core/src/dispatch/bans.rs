@@ -50,8 +50,9 @@ pub(super) async fn execute(ctx: &Context, group: GroupRef<'_>, request: BanRequ
             by: actor,
         } => {
             replica.linearize().await?;
-            let page =
-                replica.read(|view| query::bans(view, group, actor, after, limit, ctx.cluster.now_ms()))?;
+            let page = replica
+                .read(|view| query::bans(view, group, actor, after, limit, ctx.cluster.now_ms()))
+                .await?;
             Ok(BanReply::Page(page.map_err(denied)?).into())
         }
     }
@@ -90,7 +91,7 @@ async fn ban(ctx: &Context, replica: &Replica, group: GroupRef<'_>, request: Ban
 async fn commit(replica: &Replica, command: BanCommand) -> Result<StateReply, Refusal> {
     let command = Command::Management(ManagementCommand::Bans(command));
     let encoded = replica.encode(&command)?;
-    if reply_if_noop(replica, &command)?.is_none() {
+    if reply_if_noop(replica, &command).await?.is_none() {
         return replica.commit(encoded).await;
     }
     replica.linearize().await?;

@@ -39,7 +39,9 @@ pub(super) async fn handle_lookup(ctx: &Context, shard: ShardId, check: BlockChe
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     // A lease read suffices: at worst, a request is treated as if it had come just before the block.
     replica.check_lease().await?;
-    let blocks = replica.read(|view| query::blocks_among(view, &check.pairs))?;
+    let blocks = replica
+        .read(|view| query::blocks_among(view, &check.pairs))
+        .await?;
     Ok(Reply::Blocked(blocks))
 }
 
@@ -99,7 +101,7 @@ pub(super) async fn is_blocked_chat(
     replica: &Replica,
     channel: ChannelNumber,
 ) -> Result<bool, Refusal> {
-    let info = replica.read(|view| query::channel(view, channel))?;
+    let info = replica.read(|view| query::channel(view, channel)).await?;
     let Some((users, app)) = info.and_then(|info| Some((direct_users(&info.group)?, info.app))) else {
         return Ok(false);
     };

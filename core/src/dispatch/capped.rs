@@ -64,12 +64,16 @@ pub(super) async fn blocks(ctx: &Context, shard: ShardId, query: &BlocksQuery) -
     confirm_support(ctx, &replica).await?;
     replica
         .read(|view| query::blocked_users(view, query))
+        .await
         .map(Reply::Blocks)
 }
 
 /// If a group is capped, waits until its message shards have its current roster.
 pub(super) async fn await_roster(replica: &Replica, scope: GroupRef<'_>) -> Result<(), Refusal> {
-    match replica.read(|view| query::group_info(view, scope.app, scope.group))? {
+    match replica
+        .read(|view| query::group_info(view, scope.app, scope.group))
+        .await?
+    {
         Some(group) if group.kind.is_capped() => await_shards(replica, scope).await,
         _ => Ok(()),
     }
@@ -85,7 +89,7 @@ pub(super) async fn hide_from_non_participant(ctx: &Context, request: &Request) 
     }
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    match replica.read(|view| query::group_info(view, app, group))? {
+    match replica.read(|view| query::group_info(view, app, group)).await? {
         // From before the name was reserved.
         Some(ordinary) if ordinary.kind != GroupKind::Direct => Ok(()),
         _ => Err(management::group_unknown(group)),
@@ -104,7 +108,9 @@ async fn open(
         let text = "only the app's back end may open direct chats; it can enable `direct_chats` with `PATCH /v1/settings`";
         return Err(refused(Code::Forbidden, text));
     }
-    let existing = replica.read(|view| query::direct_chat(view, group, &pair, by_user))?;
+    let existing = replica
+        .read(|view| query::direct_chat(view, group, &pair, by_user))
+        .await?;
     let (info, created) = match existing.map_err(denied)? {
         Some(info) => (info, false),
         None => create(ctx, replica, group, &pair, by_user).await?,
@@ -130,8 +136,10 @@ async fn create(
         issuer: replica.shard(),
         target: management::choose_shard(ctx, group.app, group.group, &direct_channel())?,
     };
-    let ticket = by_user.then(|| joins::admit_group(ctx, replica, group, (pair.user.1, &pair.user.0)));
-    let ticket = ticket.transpose()?;
+    let ticket = match by_user {
+        true => Some(joins::admit_group(ctx, replica, group, (pair.user.1, &pair.user.0)).await?),
+        false => None,
+    };
     let permit = incarnation::permit_creation(ctx, replica).await?;
     let applied = replica.propose(command(group, change)).await;
     drop(permit);
@@ -142,7 +150,9 @@ async fn create(
 
 /// Waits for the group's pending outbox records, which include those of an earlier attempt.
 async fn await_shards(replica: &Replica, group: GroupRef<'_>) -> Result<(), Refusal> {
-    let records = replica.read(|view| query::fence_waits(view, group.app, group.group, u64::MAX))?;
+    let records = replica
+        .read(|view| query::fence_waits(view, group.app, group.group, u64::MAX))
+        .await?;
     let Some(late) = fences::await_acks(replica, records).await?.pop() else {
         return Ok(());
     };

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::authorization::writer;
 use super::blocks::submit;
-use super::message::{inboxes, redact_refusal};
+use super::message::{inboxes, prefetch_target, redact_refusal};
 use super::{Context, slow_log, upgrade};
 use crate::refusal::refused;
 use crate::reply::extract;
@@ -32,6 +32,7 @@ pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: 
         upgrade::require(ctx, &replica, Feature::EDIT_PUSH)?;
     }
     let received = Instant::now();
+    prefetch_target(&replica, append.channel, append.target.seq).await?;
     let now = ctx.cluster.now_ms();
     let claims = writer(ctx, append.by, now)?;
     let mut change = append.change;

@@ -164,14 +164,14 @@ async fn find_sent(ctx: &Context, log: ShardChannel, id: ClientMessageId, grant:
 
 /// A linearizable read of the changes in a range, on behalf of the grant's holder. The query selects the result: the changed
 /// messages, or the versions of their blocks.
-async fn changes<T>(
+async fn changes<T: Send>(
     ctx: &Context,
     log: ShardChannel,
     from: Position,
     to: Seq,
     since: Seq,
     grant: &Grant,
-    run_query: impl Fn(&dyn View, ChannelNumber, &ChangesQuery) -> Result<Option<T>, ApplyError>,
+    run_query: impl Fn(&dyn View, ChannelNumber, &ChangesQuery) -> Result<Option<T>, ApplyError> + Sync,
 ) -> Result<T, Refusal> {
     let result = message::read(ctx, log, Some(grant), |view, reader| {
         let query = ChangesQuery {

@@ -24,11 +24,13 @@ pub(super) async fn progress(
     replica.linearize().await?;
     let (pending, cleanup_position) = match replica.plane() {
         Plane::Session => {
-            let progress = replica.read(query::draft_cleanup)?;
+            let progress = replica.read(query::draft_cleanup).await?;
             (progress.backfill != Backfill::Done, progress.sources)
         }
         _ => {
-            let pending = replica.read(|view| query::is_deleting(view, app, group, cleanup_position))?;
+            let pending = replica
+                .read(|view| query::is_deleting(view, app, group, cleanup_position))
+                .await?;
             (pending, Vec::new())
         }
     };
@@ -52,6 +54,7 @@ pub(super) async fn inventory(ctx: &Context, shard: ShardId, request: InventoryR
     }
     replica
         .read(|view| read_inventory(view, &request))
+        .await
         .map(Reply::Inventory)
 }
 

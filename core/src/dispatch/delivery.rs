@@ -19,7 +19,7 @@ pub(super) async fn read(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.check_lease().await?;
-    policy(&replica, app, group, channel)
+    policy(&replica, app, group, channel).await
 }
 
 /// Replaces the settings of a group or a channel, and returns the resulting policy.
@@ -27,11 +27,13 @@ pub(super) async fn set(ctx: &Context, set: SetDelivery) -> ReplyResult {
     let replica = ctx.cluster.group_replica(&set.app, &set.group)?;
     let command = Command::Management(ManagementCommand::SetDelivery(set.clone()));
     upgrade::commit(ctx, &replica, Feature::DELIVERY, command).await?;
-    policy(&replica, &set.app, &set.group, set.channel.as_ref())
+    policy(&replica, &set.app, &set.group, set.channel.as_ref()).await
 }
 
-fn policy(replica: &Replica, app: &AppId, group: &GroupId, channel: Option<&ChannelId>) -> ReplyResult {
-    let verdict = replica.read(|view| query::delivery_policy(view, GroupRef { app, group }, channel))?;
+async fn policy(replica: &Replica, app: &AppId, group: &GroupId, channel: Option<&ChannelId>) -> ReplyResult {
+    let verdict = replica
+        .read(|view| query::delivery_policy(view, GroupRef { app, group }, channel))
+        .await?;
     let (overrides, effective) = verdict.map_err(denied)?;
     Ok(Reply::Delivery {
         own: overrides,

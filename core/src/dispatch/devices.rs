@@ -60,7 +60,7 @@ pub(super) async fn execute(ctx: &Context, request: DeviceRequest) -> ReplyResul
             device,
             issued_ms,
         } => devices.register(name, device, issued_ms).await,
-        DeviceOperation::List => devices.list(is_active()),
+        DeviceOperation::List => devices.list(is_active()).await,
         DeviceOperation::Remove { name } => devices.change(DeviceChange::Remove(name)).await,
         DeviceOperation::Unregister { name, token, seen_ms } => {
             devices
@@ -100,8 +100,8 @@ struct UserDevices<'a> {
 }
 
 impl UserDevices<'_> {
-    fn list(&self, active: bool) -> ReplyResult {
-        let stored = self.replica.read(|view| query::devices(view, self.user))?;
+    async fn list(&self, active: bool) -> ReplyResult {
+        let stored = self.replica.read(|view| query::devices(view, self.user)).await?;
         let active_devices = stored.into_iter().filter(|(_, record)| record.is_active());
         let devices = active_devices
             .map(|(name, record)| record.device.to_listed(name, record.seen_ms))
@@ -112,7 +112,10 @@ impl UserDevices<'_> {
     async fn register(&self, name: DeviceId, device: Device, issued_ms: Option<u64>) -> ReplyResult {
         if let Some(keys) = &device.keys {
             // Stored keys were checked, so reconnecting clients cost no curve arithmetic.
-            let cached = self.replica.read(|view| query::device(view, self.user, &name))?;
+            let cached = self
+                .replica
+                .read(|view| query::device(view, self.user, &name))
+                .await?;
             if cached.is_none_or(|cached| cached.device.keys != device.keys) {
                 require_on_curve(keys)?;
             }
@@ -142,7 +145,10 @@ impl UserDevices<'_> {
         let mut backoff = TOKEN_CLAIM_BACKOFF_MIN;
         loop {
             applied.mark_unchanged();
-            let record = self.replica.read(|view| query::device(view, self.user, name))?;
+            let record = self
+                .replica
+                .read(|view| query::device(view, self.user, name))
+                .await?;
             if record.is_none_or(|record| record.is_active()) {
                 return Ok(Reply::Done);
             }
@@ -156,7 +162,10 @@ impl UserDevices<'_> {
 
     async fn sign_out(&self) -> ReplyResult {
         self.change(DeviceChange::SignOut).await?;
-        let stored = self.replica.read(|view| query::signed_out_ms(view, self.user))?;
+        let stored = self
+            .replica
+            .read(|view| query::signed_out_ms(view, self.user))
+            .await?;
         // Only an erasure removes the record.
         let at_ms = stored.ok_or_else(|| refused(Code::Forbidden, "the user was erased"))?;
         self.ctx.presence.sign_out(self.replica.shard(), self.user, at_ms);

@@ -35,13 +35,13 @@ pub(super) async fn execute(ctx: &Context, request: ErasureRequest) -> ReplyResu
                 proposed_ms: ctx.cluster.now_ms(),
             };
             propose_unless_noop(&meta, Command::Meta(MetaCommand::Erasure(begin))).await?;
-            status(&meta, &app, &user)?
+            status(&meta, &app, &user).await?
         }
         ErasureRequest::Status { app, user } => {
             let meta = ctx.cluster.replica(META_SHARD)?;
             meta.linearize().await?;
             require_support(&meta)?;
-            status(&meta, &app, &user)?
+            status(&meta, &app, &user).await?
         }
         ErasureRequest::Notices { after } => notices(ctx, after).await?,
         ErasureRequest::Step { shard, command } => step(ctx, shard, &command).await?,
@@ -52,7 +52,7 @@ pub(super) async fn execute(ctx: &Context, request: ErasureRequest) -> ReplyResu
 
 /// Whether a replica has the tombstone of a user.
 pub(super) fn is_erased(replica: &Replica, number: UserNumber) -> Result<bool, Refusal> {
-    Ok(replica.level()?.erases_users() && replica.read(|view| erasure::is_erased(view, number))?)
+    Ok(replica.level()?.erases_users() && replica.read_blocking(|view| erasure::is_erased(view, number))?)
 }
 
 /// Refuses a request under the number of an erased user: state under the name may belong to a new user by now.
@@ -74,8 +74,8 @@ fn require_support(meta: &Replica) -> Result<(), Refusal> {
     Err(refused(Code::Forbidden, text))
 }
 
-fn status(meta: &Replica, app: &AppId, user: &UserId) -> Result<ErasureReply, Refusal> {
-    let status = meta.read(|view| query::erasure_status(view, app, user))?;
+async fn status(meta: &Replica, app: &AppId, user: &UserId) -> Result<ErasureReply, Refusal> {
+    let status = meta.read(|view| query::erasure_status(view, app, user)).await?;
     let unknown = || {
         refused(
             Code::TargetUnknown,
@@ -88,13 +88,13 @@ fn status(meta: &Replica, app: &AppId, user: &UserId) -> Result<ErasureReply, Re
 async fn notices(ctx: &Context, after: u64) -> Result<ErasureReply, Refusal> {
     let meta = ctx.cluster.replica(META_SHARD)?;
     let read = || meta.read(|view| query::erasure_notices(view, after));
-    let notices = read()?;
+    let notices = read().await?;
     if notices.last >= after {
         return Ok(ErasureReply::Notices(notices));
     }
     // Either this replica lags, or the cluster was recovered; only the leader can distinguish the two.
     meta.linearize().await?;
-    read().map(ErasureReply::Notices)
+    read().await.map(ErasureReply::Notices)
 }
 
 async fn log_released(ctx: &Context, shard: ShardId) -> Result<ErasureReply, Refusal> {
@@ -128,7 +128,7 @@ async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureR
 /// a repeated request does not write the erased name to the log again.
 pub(super) async fn propose_unless_noop(replica: &Replica, command: Command) -> Result<StateReply, Refusal> {
     let encoded = replica.encode(&command)?;
-    match reply_if_noop(replica, &command)? {
+    match reply_if_noop(replica, &command).await? {
         Some(StateReply::Refused { code, text }) => Err(refused(code, text)),
         Some(reply) => Ok(reply),
         None => replica.commit(encoded).await,
@@ -136,10 +136,11 @@ pub(super) async fn propose_unless_noop(replica: &Replica, command: Command) -> 
 }
 
 /// A dry run on the applied state: the command's reply, if it would be refused or change nothing.
-pub(super) fn reply_if_noop(replica: &Replica, command: &Command) -> Result<Option<StateReply>, Refusal> {
-    let index = replica.applied() + 1;
-    let bytes = command.encode(replica.level()?);
-    let effects = replica.read(|view| throng_state::apply(replica.plane(), view, index, &bytes))?;
+pub(super) async fn reply_if_noop(
+    replica: &Replica,
+    command: &Command,
+) -> Result<Option<StateReply>, Refusal> {
+    let effects = replica.dry_run(command.encode(replica.level()?)).await?;
     let [Effect::Reply(reply)] = &effects[..] else {
         return Ok(None);
     };

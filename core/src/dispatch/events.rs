@@ -44,7 +44,7 @@ pub(super) async fn execute(ctx: &Context, request: EventsRequest) -> ReplyResul
         EventsRequest::Webhooks { app, name } => {
             let replica = replica(ctx, shard)?;
             replica.linearize().await?;
-            let all = replica.read(|view| query::webhooks(view, Some(&app)))?;
+            let all = replica.read(|view| query::webhooks(view, Some(&app))).await?;
             let all = all.into_iter().map(|(_, webhook)| webhook);
             EventsReply::Webhooks(
                 all.filter(|webhook| name.as_ref().is_none_or(|name| *name == webhook.name))
@@ -103,7 +103,7 @@ pub(crate) fn led_webhooks(ctx: &Context) -> Vec<(AppId, Webhook)> {
         return Vec::new();
     };
     let exists = |app: &AppId| {
-        meta.read(|view| query::app_keys(view, app))
+        meta.read_blocking(|view| query::app_keys(view, app))
             .is_ok_and(|keys| keys.is_some())
     };
     let led = cluster
@@ -113,7 +113,7 @@ pub(crate) fn led_webhooks(ctx: &Context) -> Vec<(AppId, Webhook)> {
     led.filter(|replica| replica.plane() == Plane::Management)
         .flat_map(|replica| {
             replica
-                .read(|view| query::webhooks(view, None))
+                .read_blocking(|view| query::webhooks(view, None))
                 .unwrap_or_default()
         })
         .filter(|(app, _)| exists(app))
@@ -147,7 +147,7 @@ async fn read(replica: &Replica, app: &AppId, query: &EventQuery) -> Result<Even
     }
     match is_ahead() {
         true => Ok(EventsReply::Ahead),
-        false => replica.read(|view| query::events(view, app, query)),
+        false => replica.read(|view| query::events(view, app, query)).await,
     }
 }
 

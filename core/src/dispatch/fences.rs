@@ -94,7 +94,9 @@ pub(super) async fn await_change(
     // No new records: this is a retry, or a change that needs no fence, such as an added permission. The reply covers all changes
     // up to this version, so wait for the earlier records that are still pending.
     if records.is_empty() {
-        records = replica.read(|view| query::fence_waits(view, app, group, version))?;
+        records = replica
+            .read(|view| query::fence_waits(view, app, group, version))
+            .await?;
     }
     let (down, records): (Vec<_>, _) = records
         .into_iter()
@@ -268,7 +270,7 @@ pub(super) async fn await_acks(
 
 /// Those of `records` that their targets have not acknowledged.
 fn unacked(replica: &Replica, records: &[Outgoing]) -> Result<Vec<Outgoing>, Refusal> {
-    replica.read(|view| {
+    replica.read_blocking(|view| {
         let mut pending = Vec::new();
         for record in records {
             if !replica.outbox().is_delivered(record)
@@ -294,7 +296,7 @@ fn late_channels(
         return Ok((Vec::new(), 0));
     }
     ctx.cluster.counters().fences_pending.inc();
-    let channels = replica.read(|view| query::channels_on(view, app, group, late))?;
+    let channels = replica.read_blocking(|view| query::channels_on(view, app, group, late))?;
     Ok(visible_names(&channels, by_member))
 }
 

@@ -23,7 +23,7 @@ pub(super) async fn execute(ctx: &Context, claim: bool) -> ReplyResult {
         meta.linearize().await?;
         upgrade::require(ctx, &meta, Feature::FILES)?;
     }
-    let is_claimed = meta.read(query::files_claimed)?;
+    let is_claimed = meta.read(query::files_claimed).await?;
     Ok(Reply::Files(Box::new(FilesReply::Ownership(is_claimed))))
 }
 

@@ -88,7 +88,7 @@ pub(super) async fn execute(ctx: &Context, request: FilesRequest) -> ReplyResult
         FilesRequest::Erasing { shard, users } => {
             let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
             replica.linearize().await?;
-            FilesReply::Erasing(replica.read(|view| files::pending_erasures(view, &users))?)
+            FilesReply::Erasing(replica.read(|view| files::pending_erasures(view, &users)).await?)
         }
     };
     Ok(Reply::Files(Box::new(reply)))

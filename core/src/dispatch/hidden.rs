@@ -55,8 +55,9 @@ pub(super) async fn read(
 ) -> ReplyResult {
     let (replica, GrantClaims { app, user, .. }) = session_replica(ctx, grant)?;
     replica.linearize().await?;
-    let (seqs, more) =
-        replica.read(|view| query::hidden(view, &app, &user, channel, epoch, after, HIDDEN_SEQS_MAX))?;
+    let (seqs, more) = replica
+        .read(|view| query::hidden(view, &app, &user, channel, epoch, after, HIDDEN_SEQS_MAX))
+        .await?;
     Ok(Reply::Hidden { seqs, more })
 }
 
@@ -68,15 +69,17 @@ pub(super) async fn are_hidden(
 ) -> Result<Vec<bool>, Refusal> {
     let (replica, GrantClaims { app, user, .. }) = session_replica(ctx, grant)?;
     replica.linearize().await?;
-    replica.read(|view| {
-        let mut hidden = Vec::new();
-        for &(channel, Position { epoch, seq }) in messages.iter().take(HIDDEN_SEQS_MAX) {
-            let after = Seq(seq.0.saturating_sub(1));
-            let (next, _) = query::hidden(view, &app, &user, channel, epoch, after, 1)?;
-            hidden.push(next.first() == Some(&seq));
-        }
-        Ok(hidden)
-    })
+    replica
+        .read(|view| {
+            let mut hidden = Vec::new();
+            for &(channel, Position { epoch, seq }) in messages.iter().take(HIDDEN_SEQS_MAX) {
+                let after = Seq(seq.0.saturating_sub(1));
+                let (next, _) = query::hidden(view, &app, &user, channel, epoch, after, 1)?;
+                hidden.push(next.first() == Some(&seq));
+            }
+            Ok(hidden)
+        })
+        .await
 }
 
 /// This node's replica of the session shard of the grant's holder, and the verified claims. Refuses an erased user. A session shard

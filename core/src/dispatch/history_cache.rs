@@ -87,13 +87,15 @@ pub(super) async fn revalidate(
     let verify = |grant: &Option<Grant>| grant.as_ref().map(|grant| claims(ctx, grant, now_ms));
     let readers_of = |query: &RevalidationQuery| query.readers.iter().map(verify).collect();
     let verified: Vec<Vec<Reader>> = queries.iter().map(readers_of).collect();
-    let replies = replica.read(|view| {
-        let view = MemoizedView::new(view);
-        let replies = queries.iter().zip(&verified);
-        replies
-            .map(|(query, readers)| revalidate_page(&view, query, readers))
-            .collect::<Result<_, _>>()
-    })?;
+    let replies = replica
+        .read(|view| {
+            let view = MemoizedView::new(view);
+            let replies = queries.iter().zip(&verified);
+            replies
+                .map(|(query, readers)| revalidate_page(&view, query, readers))
+                .collect::<Result<_, _>>()
+        })
+        .await?;
     ctx.cluster.counters().pages_confirmed.inc_by(readers as u64);
     Ok(Reply::Pages(replies))
 }

@@ -52,10 +52,10 @@ async fn store(
     let source = batch.source;
     let watermark =
         || replica.read(|view| Ok(query::inbox_watermarks(view)?.remove(&source).unwrap_or_default()));
-    if batch.channels.is_empty() || watermark()? != batch.expected {
+    if batch.channels.is_empty() || watermark().await? != batch.expected {
         // A new leader may not have applied the last batch yet.
         replica.linearize().await?;
-        let stored = watermark()?;
+        let stored = watermark().await?;
         if batch.channels.is_empty() || stored != batch.expected {
             return Ok(stored);
         }
@@ -72,7 +72,7 @@ async fn store(
     let applied = replica.applied();
     let mut published = replica.watch_applied();
     drop(published.wait_for(|index| *index >= applied).await);
-    watermark()
+    watermark().await
 }
 
 async fn read(
@@ -94,10 +94,10 @@ async fn read(
     };
     // A recovered shard reuses inbox versions, so earlier cursors must be refused.
     let mut origin = identity.inbox_origin();
-    let tick = replica.read(throng_state::recovery::progress)?.tick;
+    let tick = replica.read(throng_state::recovery::progress).await?.tick;
     origin.incarnation = (u32::from_be_bytes(origin.incarnation) ^ tick).to_be_bytes();
     Ok(InboxPage {
         origin,
-        ..replica.read(|view| query::inbox_page(view, user, range))?
+        ..replica.read(|view| query::inbox_page(view, user, range)).await?
     })
 }

@@ -50,7 +50,7 @@ pub(super) async fn permit_deletion<'a>(
     let Some(current) = current(ctx)? else {
         return Ok(None);
     };
-    let needed = || replica.read(|view| current.tick_of_deletion(view, app, group));
+    let needed = || replica.read_blocking(|view| current.tick_of_deletion(view, app, group));
     permit(ctx, DELETION_SLACK_TICKS, needed).await
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn permit_creation<'a>(ctx: &'a Context, replica: &Replica) -> 
     if current(ctx)?.is_none() {
         return Ok(None);
     }
-    let needed = || replica.read(incarnation::tick_of_creation);
+    let needed = || replica.read_blocking(incarnation::tick_of_creation);
     permit(ctx, CREATION_SLACK_TICKS, needed).await
 }
 

@@ -35,15 +35,19 @@ pub(super) async fn admit_join<'a>(
     };
     if limits.applies(&admission) {
         let status = || replica.read(|view| query::member_status(view, scope.app, scope.group, user.0));
-        if matches!(status()?, MemberStatus::Member { .. }) {
+        if matches!(status().await?, MemberStatus::Member { .. }) {
             replica.linearize().await?;
-            if matches!(status()?, MemberStatus::Member { .. }) {
+            if matches!(status().await?, MemberStatus::Member { .. }) {
                 refuse_erased(replica, user.0)?;
                 return Ok(JoinAdmission::Member);
             }
         }
-        let group = replica.read(|view| query::group_info(view, scope.app, scope.group))?;
-        let ban = replica.read(|view| query::ban_in_effect(view, scope, user.0, ctx.cluster.now_ms()))?;
+        let group = replica
+            .read(|view| query::group_info(view, scope.app, scope.group))
+            .await?;
+        let ban = replica
+            .read(|view| query::ban_in_effect(view, scope, user.0, ctx.cluster.now_ms()))
+            .await?;
         admission.is_expected_to_fail = group.is_none_or(|group| {
             group.closed
                 || ban.is_some()
@@ -66,12 +70,12 @@ pub(super) async fn is_noop_leave(
 ) -> Result<bool, Refusal> {
     let status = || replica.read(|view| query::member_status(view, group.app, group.group, number));
     if !ctx.cluster.rate_limits.has_limits(group.app, Kind::Join)
-        || matches!(status()?, MemberStatus::Member { .. })
+        || matches!(status().await?, MemberStatus::Member { .. })
     {
         return Ok(false);
     }
     replica.linearize().await?;
-    match status()? {
+    match status().await? {
         MemberStatus::GroupUnknown => Err(group_unknown(group.group)),
         MemberStatus::NotMember { .. } => Ok(true),
         MemberStatus::Member { .. } => Ok(false),
@@ -79,7 +83,7 @@ pub(super) async fn is_noop_leave(
 }
 
 /// Admits the members that a back end adds. Existing members are free.
-pub(super) fn admit_batch<'a>(
+pub(super) async fn admit_batch<'a>(
     ctx: &'a Context,
     replica: &Replica,
     group: GroupRef<'_>,
@@ -93,7 +97,9 @@ pub(super) fn admit_batch<'a>(
         let mut numbers: Vec<UserNumber> = members.iter().map(|(_, number)| *number).collect();
         numbers.sort_unstable();
         numbers.dedup();
-        let existing = replica.read(|view| query::members_among(view, group.app, group.group, &numbers))?;
+        let existing = replica
+            .read(|view| query::members_among(view, group.app, group.group, &numbers))
+            .await?;
         let existing = existing.map(|(_, existing)| existing).unwrap_or_default();
         new = existing.iter().filter(|member| **member == UserNumber(0)).count();
     }
@@ -102,14 +108,16 @@ pub(super) fn admit_batch<'a>(
 }
 
 /// Admits a client's creation of a group or a direct chat.
-pub(super) fn admit_group<'a>(
+pub(super) async fn admit_group<'a>(
     ctx: &'a Context,
     replica: &Replica,
     group: GroupRef<'_>,
     user: (UserNumber, &UserId),
 ) -> Result<Ticket<'a>, Refusal> {
     replica.require_leader()?;
-    let existing = replica.read(|view| query::group_info(view, group.app, group.group))?;
+    let existing = replica
+        .read(|view| query::group_info(view, group.app, group.group))
+        .await?;
     ctx.cluster.rate_limits.admit(&AdmissionRequest {
         user: Some(user),
         is_expected_to_fail: existing.is_some(),
@@ -118,22 +126,24 @@ pub(super) fn admit_group<'a>(
 }
 
 /// Admits a client's creation of a channel.
-pub(super) fn admit_channel<'a>(
+pub(super) async fn admit_channel<'a>(
     ctx: &'a Context,
     replica: &Replica,
     group: GroupRef<'_>,
     number: UserNumber,
 ) -> Result<Ticket<'a>, Refusal> {
     replica.require_leader()?;
-    let (name, is_member) =
-        match replica.read(|view| query::member_status(view, group.app, group.group, number))? {
-            MemberStatus::Member { name, .. } => (name, true),
-            // The request does not carry the name.
-            _ => {
-                let name = UserId::new(&format!("#{number}"));
-                (name.expect("a number is a valid name"), false)
-            }
-        };
+    let (name, is_member) = match replica
+        .read(|view| query::member_status(view, group.app, group.group, number))
+        .await?
+    {
+        MemberStatus::Member { name, .. } => (name, true),
+        // The request does not carry the name.
+        _ => {
+            let name = UserId::new(&format!("#{number}"));
+            (name.expect("a number is a valid name"), false)
+        }
+    };
     ctx.cluster.rate_limits.admit(&AdmissionRequest {
         user: Some((number, &name)),
         is_expected_to_fail: !is_member,

@@ -52,20 +52,19 @@ async fn by_group(replica: &Replica, changes: BTreeSet<Scope>) -> Result<BTreeMa
     let mut changes = changes.into_iter();
     let mut groups = BTreeMap::new();
     while changes.len() > 0 {
-        replica.read(|view| {
-            for scope in changes.by_ref().take(CHANNELS_PER_YIELD) {
-                let Some((app, group)) = group_of(view, &scope)? else {
-                    continue;
-                };
-                let changed = groups.entry(group_hash(&app, &group)).or_insert(GroupDelta {
-                    app,
-                    group,
-                    scopes: Vec::new(),
-                });
-                changed.scopes.push(scope);
-            }
-            Ok(())
-        })?;
+        let scopes: Vec<Scope> = changes.by_ref().take(CHANNELS_PER_YIELD).collect();
+        let owners: Vec<_> = replica
+            .read(|view| scopes.iter().map(|scope| group_of(view, scope)).collect())
+            .await?;
+        for (scope, owner) in scopes.into_iter().zip(owners) {
+            let Some((app, group)) = owner else { continue };
+            let changed = groups.entry(group_hash(&app, &group)).or_insert(GroupDelta {
+                app,
+                group,
+                scopes: Vec::new(),
+            });
+            changed.scopes.push(scope);
+        }
         yield_now().await;
     }
     Ok(groups)
@@ -181,7 +180,8 @@ impl Reader<'_> {
         };
         let (losses, is_complete) = self
             .replica
-            .read(|view| query::losses_since(view, group_ref, self.since))?;
+            .read(|view| query::losses_since(view, group_ref, self.since))
+            .await?;
         let update = GroupUpdate {
             app,
             group,
@@ -210,7 +210,8 @@ impl Reader<'_> {
             };
             let Some(earlier) = self
                 .replica
-                .read(|view| query::channel_update(view, channel, range))?
+                .read(|view| query::channel_update(view, channel, range))
+                .await?
             else {
                 return Ok(None);
             };

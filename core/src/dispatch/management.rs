@@ -35,7 +35,9 @@ pub(super) async fn groups(
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, GROUPS_PAGE_MAX) as usize;
-    let result = replica.read(|view| query::groups(view, app, after, limit))?;
+    let result = replica
+        .read(|view| query::groups(view, app, after, limit))
+        .await?;
     Ok(Reply::Groups(result))
 }
 
@@ -55,7 +57,7 @@ pub(super) async fn create_group(
     };
     let is_blocked = matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, scope, group.as_str());
     let ticket = match peer {
-        PeerId::Edge(_) => Some(joins::admit_group(ctx, &replica, scope, (number, &user))?),
+        PeerId::Edge(_) => Some(joins::admit_group(ctx, &replica, scope, (number, &user)).await?),
         _ => None,
     };
     let command = ManagementCommand::CreateGroup {
@@ -114,7 +116,7 @@ pub(super) async fn join_all(
         app: &app,
         group: &group,
     };
-    let ticket = joins::admit_batch(ctx, &replica, scope, &members)?;
+    let ticket = joins::admit_batch(ctx, &replica, scope, &members).await?;
     let command = ManagementCommand::JoinAll {
         app: app.clone(),
         group: group.clone(),
@@ -136,7 +138,7 @@ pub(super) async fn join_all(
 pub(super) async fn group_info(ctx: &Context, app: &AppId, group: &GroupId) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let info = replica.read(|view| query::group_info(view, app, group))?;
+    let info = replica.read(|view| query::group_info(view, app, group)).await?;
     let with_defaults = |info: GroupInfo| GroupInfo {
         limits: info.limits.or(&ctx.group_limits()),
         ..info
@@ -157,7 +159,9 @@ pub(super) async fn members_among(
     let replica = ctx.cluster.group_replica(app, group)?;
     // A lease read suffices: only signals use this, and they are frequent and never stored.
     replica.check_lease().await?;
-    let result = replica.read(|view| query::members_among(view, app, group, &users))?;
+    let result = replica
+        .read(|view| query::members_among(view, app, group, &users))
+        .await?;
     let (version, members) = result.ok_or_else(|| group_unknown(group))?;
     Ok(Reply::MembersAmong { version, members })
 }
@@ -173,12 +177,14 @@ pub(super) async fn members(
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, MEMBERS_PAGE_MAX) as usize;
-    let result = replica.read(|view| {
-        Ok(match query::group_info(view, app, group)? {
-            Some(_) => Some(query::members(view, app, group, after, limit)?),
-            None => None,
+    let result = replica
+        .read(|view| {
+            Ok(match query::group_info(view, app, group)? {
+                Some(_) => Some(query::members(view, app, group, after, limit)?),
+                None => None,
+            })
         })
-    })?;
+        .await?;
     result.map(Reply::Members).ok_or_else(|| group_unknown(group))
 }
 
@@ -193,24 +199,28 @@ pub(super) async fn channels(
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, CHANNELS_PAGE_MAX) as usize;
-    let result = replica.read(|view| {
-        Ok(match query::group_info(view, app, group)? {
-            Some(_) => Some(query::channels(view, app, group, after, limit)?),
-            None => None,
+    let result = replica
+        .read(|view| {
+            Ok(match query::group_info(view, app, group)? {
+                Some(_) => Some(query::channels(view, app, group, after, limit)?),
+                None => None,
+            })
         })
-    })?;
+        .await?;
     result.map(Reply::Channels).ok_or_else(|| group_unknown(group))
 }
 
 pub(super) async fn roles(ctx: &Context, app: &AppId, group: &GroupId) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let result = replica.read(|view| {
-        Ok(match query::group_info(view, app, group)? {
-            Some(_) => Some(query::roles(view, app, group)?),
-            None => None,
+    let result = replica
+        .read(|view| {
+            Ok(match query::group_info(view, app, group)? {
+                Some(_) => Some(query::roles(view, app, group)?),
+                None => None,
+            })
         })
-    })?;
+        .await?;
     result.map(Reply::Roles).ok_or_else(|| group_unknown(group))
 }
 
@@ -228,7 +238,9 @@ pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: Use
     if joins::is_noop_leave(ctx, &replica, scope, number).await? {
         return Ok(Reply::Done);
     }
-    let status = replica.read(|view| query::member_status(view, &app, &group, number))?;
+    let status = replica
+        .read(|view| query::member_status(view, &app, &group, number))
+        .await?;
     let command = ManagementCommand::Leave {
         app: app.clone(),
         group: group.clone(),
@@ -259,8 +271,10 @@ pub(super) async fn create_channel(
         group: &group,
     };
     let is_blocked = actor.is_some() && names::is_blocked(ctx, scope, channel.as_str());
-    let ticket = actor.map(|number| joins::admit_channel(ctx, &replica, scope, number));
-    let ticket = ticket.transpose()?;
+    let ticket = match actor {
+        Some(number) => Some(joins::admit_channel(ctx, &replica, scope, number).await?),
+        None => None,
+    };
     let command = ManagementCommand::CreateChannel {
         app,
         group,
@@ -328,12 +342,16 @@ pub(super) async fn channel_by_name(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let result = replica.read(|view| query::channel_by_name(view, app, group, channel))?;
+    let result = replica
+        .read(|view| query::channel_by_name(view, app, group, channel))
+        .await?;
     match result {
         Some(info) => await_open(&replica, info).await,
         None => {
             let number = UserNumber::default();
-            let status = replica.read(|view| query::member_status(view, app, group, number))?;
+            let status = replica
+                .read(|view| query::member_status(view, app, group, number))
+                .await?;
             Err(match status {
                 MemberStatus::GroupUnknown => group_unknown(group),
                 MemberStatus::Member { .. } | MemberStatus::NotMember { .. } => refused(
@@ -351,7 +369,7 @@ pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> ReplyRes
     let wait = async {
         loop {
             acked.mark_unchanged();
-            if !is_opening(replica, &info)? {
+            if !is_opening(replica, &info).await? {
                 return Ok(());
             }
             // The watch sender lives as long as the replica, so an error means that no ack will come.
@@ -366,7 +384,9 @@ pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> ReplyRes
             let ChannelInfo {
                 app, group, channel, ..
             } = &info;
-            let private = replica.read(|view| query::is_private(view, app, group, channel))?;
+            let private = replica
+                .read(|view| query::is_private(view, app, group, channel))
+                .await?;
             Ok(Reply::Channel { info, private })
         }
         Err(_) => Err(refused(
@@ -380,10 +400,12 @@ pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> ReplyRes
 }
 
 /// Whether the outbox record that opens a channel's log is still unacknowledged.
-fn is_opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
+async fn is_opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
     let mut after = 0;
     loop {
-        let pending = replica.read(|view| query::outbox_pending(view, info.shard, after, OUTBOX_BATCH))?;
+        let pending = replica
+            .read(|view| query::outbox_pending(view, info.shard, after, OUTBOX_BATCH))
+            .await?;
         let opens = |delivery: &Delivery| matches!(delivery, Delivery::OpenChannel { info: opened, .. } if opened.number == info.number);
         if pending.iter().any(|pending| opens(&pending.delivery)) {
             return Ok(true);
@@ -405,7 +427,9 @@ pub(super) async fn grant(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let status = replica.read(|view| query::member_status(view, app, group, number))?;
+    let status = replica
+        .read(|view| query::member_status(view, app, group, number))
+        .await?;
     let scope = GroupRef { app, group };
     Ok(Reply::Grant(issue_grant(
         ctx, &replica, scope, user, number, status,

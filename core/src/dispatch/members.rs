@@ -25,7 +25,9 @@ pub(super) async fn list(
     if !replica.level()?.max(ctx.cluster.level()).lists_members() {
         return Err(refused(Code::NotSupported, MEMBERS_UNSUPPORTED));
     }
-    let page = replica.read(|view| query::list_members(view, GroupRef { app, group }, actor, query))??;
+    let page = replica
+        .read(|view| query::list_members(view, GroupRef { app, group }, actor, query))
+        .await??;
     Ok(Reply::MemberPage(page))
 }
 
@@ -47,7 +49,11 @@ pub(super) async fn departed(
     replica.linearize().await?;
     let mut departed = Vec::new();
     for chunk in users.chunks(MEMBERS_PER_YIELD) {
-        departed.extend(replica.read(|view| query::departed(view, GroupRef { app, group }, chunk))?);
+        departed.extend(
+            replica
+                .read(|view| query::departed(view, GroupRef { app, group }, chunk))
+                .await?,
+        );
         yield_now().await;
     }
     Ok(Reply::Departed(departed))

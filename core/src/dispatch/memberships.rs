@@ -36,7 +36,7 @@ pub(super) async fn read_shard(ctx: &Context, shard: ShardId, query: Memberships
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
     if let Some(only) = &query.only {
-        return read_named(ctx, &replica, &query, only);
+        return read_named(ctx, &replica, &query, only).await;
     }
     let MembershipsQuery {
         app,
@@ -51,8 +51,9 @@ pub(super) async fn read_shard(ctx: &Context, shard: ShardId, query: Memberships
     }
     let limit = (query.limit as usize).clamp(1, LIST_GROUPS_MAX);
     // Read one extra group, so that `more` is exact: a channel list reports `more` to the client as a truncation.
-    let page =
-        replica.read(|view| query::memberships(view, app, *number, select, after.as_ref(), limit + 1))?;
+    let page = replica
+        .read(|view| query::memberships(view, app, *number, select, after.as_ref(), limit + 1))
+        .await?;
     let Some(mut page) = page else {
         let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
         return Err(refused(Code::Unavailable, text));
@@ -91,7 +92,7 @@ pub(super) async fn read_shard(ctx: &Context, shard: ShardId, query: Memberships
 }
 
 /// The named channels that a user may read, by point lookups. Unknown and inaccessible groups and channels are omitted alike.
-fn read_named(
+async fn read_named(
     ctx: &Context,
     replica: &Replica,
     query: &MembershipsQuery,
@@ -110,19 +111,24 @@ fn read_named(
     let mut groups = Vec::new();
     for (group, channels) in named_channels {
         let scope = GroupRef { app, group };
-        let Some(mut access) = empty_group_access(ctx, replica, scope, number)? else {
+        let Some(mut access) = empty_group_access(ctx, replica, scope, number).await? else {
             continue;
         };
-        let since_ms = replica.read(|view| {
-            access.channels = query::named_channels(view, scope, number, channels)?;
-            if query.titles {
-                access.title = query::display_info(view, scope, None)?.title;
-                for channel in &mut access.channels {
-                    channel.title = query::display_info(view, scope, Some(&channel.channel))?.title;
+        let (channels, title, since_ms) = replica
+            .read(|view| {
+                let mut channels = query::named_channels(view, scope, number, channels)?;
+                let mut title = None;
+                if query.titles {
+                    title = Some(query::display_info(view, scope, None)?.title);
+                    for channel in &mut channels {
+                        channel.title = query::display_info(view, scope, Some(&channel.channel))?.title;
+                    }
                 }
-            }
-            query::member_since(view, app, group, number)
-        })?;
+                Ok((channels, title, query::member_since(view, app, group, number)?))
+            })
+            .await?;
+        access.channels = channels;
+        access.title = title.unwrap_or_default();
         drop_unlisted_defaults(&mut access);
         groups.extend(since_ms.map(|since_ms| Membership {
             group: group.clone(),
@@ -141,25 +147,30 @@ async fn group_access(
     number: UserNumber,
     titles: bool,
 ) -> Result<Option<GroupAccess>, Refusal> {
-    let Some(mut access) = empty_group_access(ctx, replica, group, number)? else {
+    let Some(mut access) = empty_group_access(ctx, replica, group, number).await? else {
         return Ok(None);
     };
     if titles {
-        access.title = replica.read(|view| query::display_info(view, group, None))?.title;
+        access.title = replica
+            .read(|view| query::display_info(view, group, None))
+            .await?
+            .title;
     }
     let mut after = None;
     loop {
         let limit = MEMBERSHIP_CHANNELS_MAX;
-        let page = replica.read(|view| {
-            let mut page = query::readable_channels(view, group, number, after.as_ref(), limit)?;
-            // Read the titles in the same view as the access check, so that the user never gets a title set after losing access.
-            if titles && let Some(page) = &mut page {
-                for channel in &mut page.channels {
-                    channel.title = query::display_info(view, group, Some(&channel.channel))?.title;
+        let page = replica
+            .read(|view| {
+                let mut page = query::readable_channels(view, group, number, after.as_ref(), limit)?;
+                // Read the titles in the same view as the access check, so that the user never gets a title set after losing access.
+                if titles && let Some(page) = &mut page {
+                    for channel in &mut page.channels {
+                        channel.title = query::display_info(view, group, Some(&channel.channel))?.title;
+                    }
                 }
-            }
-            Ok(page)
-        })?;
+                Ok(page)
+            })
+            .await?;
         let Some(page) = page else { return Ok(None) };
         access.channels.extend(page.channels);
         after = page.looked;
@@ -173,26 +184,31 @@ async fn group_access(
 }
 
 /// A member's grant and the group's list settings, without channels or title; `None` for a non-member.
-fn empty_group_access(
+async fn empty_group_access(
     ctx: &Context,
     replica: &Replica,
     group: GroupRef<'_>,
     number: UserNumber,
 ) -> Result<Option<GroupAccess>, Refusal> {
-    let status = replica.read(|view| query::member_status(view, group.app, group.group, number))?;
+    let status = replica
+        .read(|view| query::member_status(view, group.app, group.group, number))
+        .await?;
     let MemberStatus::Member { name, .. } = &status else {
         return Ok(None);
     };
     let name = name.clone();
     // Read the details after the standing, so that they are at least as new as the grant's version.
-    let Some(details) = replica.read(|view| query::list_details(view, group, number))? else {
+    let Some(details) = replica
+        .read(|view| query::list_details(view, group, number))
+        .await?
+    else {
         return Ok(None);
     };
     Ok(Some(GroupAccess {
         grant: issue_grant(ctx, replica, group, &name, number, status)?,
         channels: Vec::new(),
         title: String::new(),
-        defaults: replica.read(|view| query::group_defaults(view, group))?,
+        defaults: replica.read(|view| query::group_defaults(view, group)).await?,
         list_interval_s: details.interval_s,
         kind: details.kind,
         peer: details.peer,
@@ -220,13 +236,17 @@ pub(super) async fn in_group(
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     if replica
-        .read(|view| query::group_info(view, app, group))?
+        .read(|view| query::group_info(view, app, group))
+        .await?
         .is_none()
     {
         return Err(group_unknown(group));
     }
-    let since_ms = replica.read(|view| query::member_since(view, app, group, number))?;
-    let (Some(since_ms), Some(mut access)) = (since_ms, empty_group_access(ctx, &replica, scope, number)?)
+    let since_ms = replica
+        .read(|view| query::member_since(view, app, group, number))
+        .await?;
+    let (Some(since_ms), Some(mut access)) =
+        (since_ms, empty_group_access(ctx, &replica, scope, number).await?)
     else {
         let text = format!("only members of {group} may list its channels");
         return Err(refused(Code::NotMember, text));
@@ -234,8 +254,9 @@ pub(super) async fn in_group(
     let mut more = true;
     while more && access.channels.len() < CHANNELS_LISTED_MAX {
         let left = CHANNELS_LISTED_MAX - access.channels.len();
-        let page =
-            replica.read(|view| query::readable_channels(view, scope, number, after.as_ref(), left))?;
+        let page = replica
+            .read(|view| query::readable_channels(view, scope, number, after.as_ref(), left))
+            .await?;
         let Some(page) = page else { break };
         access.channels.extend(page.channels);
         more = page.looked.is_some();

@@ -20,7 +20,7 @@ pub(super) async fn mention_shards(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    let extent = replica.read(|view| query::group_shards(view, app, group))?;
+    let extent = replica.read(|view| query::group_shards(view, app, group)).await?;
     let Some(GroupShards { version, mut shards }) = extent else {
         return Err(group_unknown(group));
     };
@@ -44,15 +44,21 @@ pub(super) async fn read_shard(
     replica.linearize().await?;
     let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
     let page: Result<_, Refusal> = match replica.plane() {
-        Plane::Message => replica.read(|view| {
-            Ok(match fence_refusal(view, &claims)? {
-                Some(refusal) => Err(refusal),
-                None => query::mentions(view, &claims, query)?.ok_or(Refusal::GrantStale),
-            })
-        })?,
+        Plane::Message => {
+            replica
+                .read(|view| {
+                    Ok(match fence_refusal(view, &claims)? {
+                        Some(refusal) => Err(refusal),
+                        None => query::mentions(view, &claims, query)?.ok_or(Refusal::GrantStale),
+                    })
+                })
+                .await?
+        }
         Plane::Session => {
             super::erasure::refuse_erased(&replica, claims.number)?;
-            let page = replica.read(|view| query::inbox_mentions(view, &claims, query))?;
+            let page = replica
+                .read(|view| query::inbox_mentions(view, &claims, query))
+                .await?;
             page.ok_or(Refusal::GrantStale)
         }
         plane => {

@@ -78,6 +78,34 @@ pub(super) fn append(
     }
 }
 
+/// [`append`] for a reply, whose root may be old.
+pub(super) async fn reply(
+    ctx: &Context,
+    peer: PeerId,
+    shard: ShardId,
+    reply: Append,
+    root: Seq,
+) -> ReplyResult {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+    replica.require_leader()?;
+    prefetch_target(&replica, reply.channel, root).await?;
+    append(ctx, peer, shard, reply).await
+}
+
+/// Brings the message that a write refers to into memory, for the synchronous checks before the proposal.
+pub(super) async fn prefetch_target(
+    replica: &Replica,
+    channel: ChannelNumber,
+    seq: Seq,
+) -> Result<(), Refusal> {
+    replica
+        .read(|view| {
+            query::reply_recipients(view, channel, seq)?;
+            query::added_mentions(view, channel, seq).map(drop)
+        })
+        .await
+}
+
 /// A prepared message, with the fields that are needed after its commit.
 struct PendingAppend<'a> {
     replica: Arc<Replica>,
@@ -109,7 +137,7 @@ fn prepare(
     let now = ctx.cluster.now_ms();
     let claims = writer(ctx, append.by, now)?;
     if injected_bug!("fence_not_judged_in_apply")
-        && let Some(refusal) = replica.read(|view| read_refusal(view, append.channel, &claims))?
+        && let Some(refusal) = replica.read_blocking(|view| read_refusal(view, append.channel, &claims))?
     {
         return Err(refusal);
     }
@@ -166,7 +194,7 @@ pub(super) fn redact_refusal(
     if !targets_entry {
         return refusal;
     }
-    match replica.read(|view| query::is_hidden_from(view, channel, seq, sender)) {
+    match replica.read_blocking(|view| query::is_hidden_from(view, channel, seq, sender)) {
         Ok(true) => refused(
             Code::TargetUnknown,
             format!("entry {seq} is addressed to other users"),
@@ -185,11 +213,11 @@ pub(super) fn inboxes(ctx: &Context, app: &AppId, mentions: &Mentions) -> Vec<Sh
 
 /// A linearizable read of a channel. A grant is checked against the same snapshot that is read; without one, access is unrestricted.
 /// The query gets the reader's number, so that entries addressed to other users never leave the shard.
-pub(super) async fn read<T>(
+pub(super) async fn read<T: Send>(
     ctx: &Context,
     ShardChannel { shard, channel }: ShardChannel,
     grant: Option<&Grant>,
-    run_query: impl Fn(&dyn View, Option<UserNumber>) -> Result<T, ApplyError>,
+    run_query: impl Fn(&dyn View, Option<UserNumber>) -> Result<T, ApplyError> + Sync,
 ) -> Result<T, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     if !injected_bug!("stale_read") {
@@ -199,10 +227,13 @@ pub(super) async fn read<T>(
         Some(grant) => Some(claims(ctx, grant, ctx.cluster.now_ms())?),
         None => None,
     };
-    let owner = || replica.read(|view| query::channel(view, channel)).ok().flatten();
-    let flow = || owner().map(|info| Flow::group(&info.app, &info.group));
-    let _permit = replica.queues().read_permit(flow).await?;
-    replica.read(|view| {
+    let info = || {
+        replica
+            .read_cached(|view| query::channel(view, channel))
+            .flatten()
+    };
+    let owner = || info().map(|info| Flow::group(&info.app, &info.group));
+    let result = replica.read_history(&owner, |view| {
         if query::channel(view, channel)?.is_none() {
             return Ok(Err(channel_unknown(channel)));
         }
@@ -214,7 +245,8 @@ pub(super) async fn read<T>(
             Some(refusal) => Err(refusal),
             None => Ok(run_query(view, claims.as_ref().map(|claims| claims.number))?),
         })
-    })?
+    });
+    result.await?
 }
 
 pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {

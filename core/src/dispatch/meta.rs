@@ -35,14 +35,16 @@ fn map(ctx: &Context) -> ReplyResult {
 async fn app(ctx: &Context, app: &AppId) -> ReplyResult {
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    Ok(Reply::App(meta.read(|view| query::app_keys(view, app))?))
+    Ok(Reply::App(meta.read(|view| query::app_keys(view, app)).await?))
 }
 
 /// An app's Server API keys, by a linearizable read.
 async fn api_keys(ctx: &Context, app: &AppId) -> ReplyResult {
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    Ok(Reply::ApiKeys(meta.read(|view| query::api_keys(view, app))?))
+    Ok(Reply::ApiKeys(
+        meta.read(|view| query::api_keys(view, app)).await?,
+    ))
 }
 
 /// Commits a command that returns no data to the meta shard.

@@ -34,24 +34,24 @@ pub(super) async fn read(ctx: &Context, shard: ShardId, ranges: &[MissedRange], 
             .next()
             .map(|claims| Flow::group(&claims.app, &claims.group))
     };
-    let _permit = replica.queues().read_permit(flow).await?;
-    let mut budget = MissedBudget {
-        entries: INBOX_ENTRIES_MAX,
-        bytes: FRAME_BYTES_MAX.min(bytes as usize),
-    };
-    let mut results = Vec::with_capacity(ranges.len());
-    for (range, claims) in ranges.iter().zip(readers) {
-        let channel = range.row.channel.number;
-        results.push(match claims {
-            Err(refusal) => Err(refusal),
-            Ok(claims) => replica.read(|view| {
-                if let Some(refusal) = read_refusal(view, channel, &claims)? {
-                    return Ok(Err(refusal));
-                }
-                let missed = query::missed(view, &range.row, range.after, claims.number, &mut budget)?;
-                Ok(missed.ok_or_else(|| channel_unknown(channel)))
-            })?,
-        });
-    }
-    Ok(Reply::Inbox(Box::new(InboxReply::Missed(results))))
+    let results = replica.read_history(&flow, |view| {
+        let mut budget = MissedBudget {
+            entries: INBOX_ENTRIES_MAX,
+            bytes: FRAME_BYTES_MAX.min(bytes as usize),
+        };
+        let mut results = Vec::with_capacity(ranges.len());
+        for (range, claims) in ranges.iter().zip(&readers) {
+            let channel = range.row.channel.number;
+            results.push(match claims {
+                Err(refusal) => Err(refusal.clone()),
+                Ok(claims) => match read_refusal(view, channel, claims)? {
+                    Some(refusal) => Err(refusal),
+                    None => query::missed(view, &range.row, range.after, claims.number, &mut budget)?
+                        .ok_or_else(|| channel_unknown(channel)),
+                },
+            });
+        }
+        Ok(results)
+    });
+    Ok(Reply::Inbox(Box::new(InboxReply::Missed(results.await?))))
 }

@@ -38,14 +38,15 @@ pub(super) async fn execute(ctx: &Context, request: ModerationRequest) -> ReplyR
             let meta = ctx.cluster.replica(META_SHARD)?;
             meta.linearize().await?;
             meta.read(|view| {
-                let group_policy = group.map(|group| stored::of_group(view, &app, &group));
+                let group_policy = group.as_ref().map(|group| stored::of_group(view, &app, group));
                 Ok(ModerationReply::Read {
                     app: stored::of_app(view, &app)?
                         .map(|record| record.config)
                         .unwrap_or_default(),
                     group: group_policy.transpose()?.flatten(),
                 })
-            })?
+            })
+            .await?
         }
         ModerationRequest::Words { app, name } => {
             let meta = ctx.cluster.replica(META_SHARD)?;
@@ -55,7 +56,8 @@ pub(super) async fn execute(ctx: &Context, request: ModerationRequest) -> ReplyR
                 let list = lists.into_iter().flatten().find(|list| list.name == name);
                 let list = list.map(|info| stored::word_list(view, &app, &info));
                 Ok(ModerationReply::Words(list.transpose()?))
-            })?
+            })
+            .await?
         }
         ModerationRequest::Change { app, change } => {
             commit(ctx, app, change).await?;
@@ -87,7 +89,7 @@ async fn commit(ctx: &Context, app: AppId, change: ModerationChange) -> Result<(
     let feature = change.feature();
     let command = Command::Meta(MetaCommand::ChangeModeration { app, change });
     upgrade::commit(ctx, &meta, feature, command).await?;
-    let version = meta.read(stored::version)?;
+    let version = meta.read(stored::version).await?;
     let local = ctx
         .cluster
         .moderation

@@ -41,7 +41,11 @@ pub(super) async fn execute(ctx: &Context, request: NotifyRequest) -> ReplyResul
             let app = &app;
             let group = &group;
             let scope = GroupRef { app, group };
-            to_reply(replica.read(|view| query::defaults_for(view, scope, channel.as_ref(), actor))?)
+            to_reply(
+                replica
+                    .read(|view| query::defaults_for(view, scope, channel.as_ref(), actor))
+                    .await?,
+            )
         }
         NotifyRequest::SetDefault {
             app,
@@ -101,27 +105,29 @@ pub(super) async fn read_settings(
         let text = format!("{} groups exceed the limit of {LIST_GROUPS_MAX}", groups.len());
         return Err(refused(Code::InvalidField, text));
     }
-    let mut settings = replica.read(|view| query::user_settings(view, number))?;
+    let mut settings = replica.read(|view| query::user_settings(view, number)).await?;
     let mut channels = 0;
     let mut filter = None::<BTreeSet<_>>;
     for chunk in groups.chunks(GROUPS_PER_YIELD) {
-        replica.read(|view| {
-            for group in chunk {
-                let Some(mut group_settings) = query::group_settings(view, number, GroupRef { app, group })?
-                else {
-                    continue;
-                };
-                channels += group_settings.channels.len();
-                if channels > UNREAD_CHANNELS_MAX {
-                    let list_channels = filter.get_or_insert_with(|| list_channels.iter().copied().collect());
-                    group_settings
-                        .channels
-                        .retain(|channel, _| list_channels.contains(channel));
-                }
-                settings.groups.insert(group.clone(), group_settings);
+        let stored: Vec<_> = replica
+            .read(|view| {
+                let of_group = |group| query::group_settings(view, number, GroupRef { app, group });
+                chunk.iter().map(of_group).collect()
+            })
+            .await?;
+        for (group, group_settings) in chunk.iter().zip(stored) {
+            let Some(mut group_settings) = group_settings else {
+                continue;
+            };
+            channels += group_settings.channels.len();
+            if channels > UNREAD_CHANNELS_MAX {
+                let list_channels = filter.get_or_insert_with(|| list_channels.iter().copied().collect());
+                group_settings
+                    .channels
+                    .retain(|channel, _| list_channels.contains(channel));
             }
-            Ok(())
-        })?;
+            settings.groups.insert(group.clone(), group_settings);
+        }
         yield_now().await;
     }
     Ok(settings)
@@ -134,7 +140,11 @@ async fn set_default(ctx: &Context, set: SetNotifyDefault) -> ReplyResult {
     let command = Command::Management(ManagementCommand::SetNotifyDefault(set.clone()));
     upgrade::commit(ctx, &replica, Feature::NOTIFY, command).await?;
     let scope = GroupRef { app, group };
-    to_reply(replica.read(|view| query::defaults_for(view, scope, set.channel.as_ref(), None))?)
+    to_reply(
+        replica
+            .read(|view| query::defaults_for(view, scope, set.channel.as_ref(), None))
+            .await?,
+    )
 }
 
 fn app_defaults(ctx: &Context, apps: &[AppId]) -> ReplyResult {
@@ -144,7 +154,7 @@ fn app_defaults(ctx: &Context, apps: &[AppId]) -> ReplyResult {
     }
     let meta = ctx.cluster.replica(META_SHARD)?;
     let index = meta.applied();
-    let levels = meta.read(|view| {
+    let levels = meta.read_blocking(|view| {
         let level = |app| query::app_settings(view, app).map(|settings| settings.notification_level);
         apps.iter().map(level).collect()
     })?;

@@ -50,7 +50,9 @@ pub(super) async fn visible_members(
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     upgrade::require(ctx, &replica, Feature::PRESENCE)?;
-    let verdict = replica.read(|view| query::visible_members(view, GroupRef { app, group }, actor, users))?;
+    let verdict = replica
+        .read(|view| query::visible_members(view, GroupRef { app, group }, actor, users))
+        .await?;
     let (version, mut members) = verdict.map_err(denied)?;
     blocks::hide_blockers(ctx, app, actor, &mut members).await?;
     Ok(Reply::MembersAmong { version, members })

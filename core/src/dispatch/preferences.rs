@@ -58,6 +58,6 @@ pub(super) async fn draft(ctx: &Context, grant: &Grant, channel: ChannelNumber) 
         user: &user,
     };
     Ok(Reply::Draft(
-        replica.read(|view| query::draft(view, owner, channel))?,
+        replica.read(|view| query::draft(view, owner, channel)).await?,
     ))
 }

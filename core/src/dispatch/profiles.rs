@@ -25,7 +25,7 @@ pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest
     let reply = match request {
         ProfileRequest::Users { app, users, .. } => {
             require_batch(users.len(), PROFILES_MAX)?;
-            replica.read(|view| query::profiles(view, &app, &users))?
+            replica.read(|view| query::profiles(view, &app, &users)).await?
         }
         ProfileRequest::Group {
             app,
@@ -36,15 +36,16 @@ pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest
             require_batch(channels.len(), CHANNEL_PROFILES_MAX)?;
             let app = &app;
             let group = &group;
-            let verdict =
-                replica.read(|view| query::group_profile(view, GroupRef { app, group }, actor, &channels))?;
+            let verdict = replica
+                .read(|view| query::group_profile(view, GroupRef { app, group }, actor, &channels))
+                .await?;
             verdict.map_err(denied)?
         }
         ProfileRequest::Changes { after, .. } => {
-            ProfileReply::Changes(replica.read(|view| query::profile_changes(view, after))?)
+            ProfileReply::Changes(replica.read(|view| query::profile_changes(view, after)).await?)
         }
         ProfileRequest::Settings { app } => {
-            ProfileReply::Settings(replica.read(|view| query::app_settings(view, &app))?)
+            ProfileReply::Settings(replica.read(|view| query::app_settings(view, &app)).await?)
         }
         mut write => {
             let is_blocked = names::filter_profile(ctx, &mut write);

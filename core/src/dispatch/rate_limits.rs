@@ -27,23 +27,26 @@ pub(super) async fn execute(ctx: &Context, request: LimitsRequest) -> ReplyResul
             check_max(APPS_PAGE_MAX, apps.len(), "apps")?;
             // A lease read costs no message, and every edge polls twice a second.
             meta.check_lease().await?;
-            LimitsReply::Poll(meta.read(|view| poll(view, &apps))?)
+            LimitsReply::Poll(meta.read(|view| poll(view, &apps)).await?)
         }
         LimitsRequest::List { app, after } => {
             meta.linearize().await?;
             require_app(&meta, &app)?;
             LimitsReply::Rules(
-                meta.read(|view| query::rate_limit_rules(view, &app, after.as_ref(), RULES_PAGE_MAX))?,
+                meta.read(|view| query::rate_limit_rules(view, &app, after.as_ref(), RULES_PAGE_MAX))
+                    .await?,
             )
         }
         LimitsRequest::Get { app, targets } => {
             check_max(RULES_PAGE_MAX, targets.len(), "targets")?;
             meta.linearize().await?;
             require_app(&meta, &app)?;
-            let rules: Vec<Vec<_>> = meta.read(|view| {
-                let limits_of = |target| query::rate_limits_of(view, &app, target);
-                targets.iter().map(limits_of).collect()
-            })?;
+            let rules: Vec<Vec<_>> = meta
+                .read(|view| {
+                    let limits_of = |target| query::rate_limits_of(view, &app, target);
+                    targets.iter().map(limits_of).collect()
+                })
+                .await?;
             LimitsReply::Rules(rules.concat())
         }
         LimitsRequest::Change { app, changes } => {
@@ -68,7 +71,12 @@ fn top(ctx: &Context, app: Option<&AppId>) -> LimitsReply {
     let mut replicas = ctx.cluster.shards.all();
     replicas.retain(|replica| replica.plane() == Plane::Message);
     let (window_ms, rows) = ctx.cluster.rate_limits.top(app, |app, number| {
-        let info = |replica: &Replica| replica.read(|view| query::channel(view, number)).ok().flatten();
+        let info = |replica: &Replica| {
+            replica
+                .read_blocking(|view| query::channel(view, number))
+                .ok()
+                .flatten()
+        };
         let mut infos = replicas.iter().filter_map(|replica| info(replica));
         infos.find(|info| info.app == *app).map(|info| info.channel)
     });
@@ -87,7 +95,7 @@ fn check_max(max: usize, count: usize, noun: &str) -> Result<(), Refusal> {
 }
 
 fn require_app(meta: &Replica, app: &AppId) -> Result<(), Refusal> {
-    match meta.read(|view| query::app_keys(view, app))? {
+    match meta.read_blocking(|view| query::app_keys(view, app))? {
         Some(_) => Ok(()),
         None => Err(refused(Code::AppUnknown, format!("there is no app {app}"))),
     }

@@ -109,12 +109,12 @@ async fn change(
     let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(subject);
     let _attempt = ctx.attempts.begin(&admission, ClientMessageId(key)).await?;
     let dry_run = || replica.read(|view| query::forecast_reaction(view, command));
-    let predicted = match dry_run()? {
+    let predicted = match dry_run().await? {
         Ok(predicted) if predicted.changed => predicted,
         // The applied state may lack an acknowledged call. A proposal is ordered after that one, but an answer needs a barrier.
         _ => {
             replica.linearize().await?;
-            dry_run()?.map_err(denied)?
+            dry_run().await?.map_err(denied)?
         }
     };
     if !predicted.changed {
@@ -186,8 +186,9 @@ async fn check_blocks(
     sender: Option<UserNumber>,
 ) -> Result<(), Refusal> {
     let (app, blocked) = (&command.claims.app, command.claims.number);
-    let readers =
-        replica.read(|view| query::targeted_readers(view, command.channel, command.position.seq, blocked))?;
+    let readers = replica
+        .read(|view| query::targeted_readers(view, command.channel, command.position.seq, blocked))
+        .await?;
     if !readers.is_empty() {
         let checked = blocks::refuse_blocked(ctx, app, blocked, &readers).await;
         return checked.map_err(|refusal| match refusal {
@@ -217,7 +218,7 @@ async fn commit(ctx: &Context, replica: &Replica, command: &ReactCommand) -> Res
     ctx.cluster.counters().reactions.inc_by(u64::from(changed));
     if changed
         && command.action != ReactionAction::Clear
-        && let Ok(Some(info)) = replica.read(|view| query::channel(view, command.channel))
+        && let Ok(Some(info)) = replica.read(|view| query::channel(view, command.channel)).await
     {
         let notice = ReactionNotice {
             user: command.claims.number,

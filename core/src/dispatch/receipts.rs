@@ -42,7 +42,7 @@ pub(super) async fn execute(ctx: &Context, request: ReceiptsRequest) -> ReplyRes
         ReceiptsRequest::Members(info) => {
             let replica = ctx.cluster.group_replica(&info.app, &info.group)?;
             replica.linearize().await?;
-            let members = replica.read(|view| receipts::members(view, &info))?;
+            let members = replica.read(|view| receipts::members(view, &info)).await?;
             ReceiptsReply::Members(members.map_err(|code| match code {
                 Code::ChannelUnknown => channel_unknown(info.number),
                 _ => refused(code, "only direct chats and capped groups have read receipts"),
@@ -76,10 +76,10 @@ pub(super) async fn execute(ctx: &Context, request: ReceiptsRequest) -> ReplyRes
 }
 
 /// Runs a query for each index of `count` users, and yields in between.
-async fn read_each<T>(
+async fn read_each<T: Send>(
     replica: &Replica,
     count: usize,
-    query: impl Fn(&dyn View, usize) -> Result<T, ApplyError>,
+    query: impl Fn(&dyn View, usize) -> Result<T, ApplyError> + Sync,
 ) -> Result<Vec<T>, Refusal> {
     if count > CAPPED_MEMBERS_MAX as usize {
         let text = format!("a request has at most {CAPPED_MEMBERS_MAX} users, not {count}");
@@ -88,7 +88,9 @@ async fn read_each<T>(
     let mut results = Vec::with_capacity(count);
     while results.len() < count {
         let batch = results.len()..count.min(results.len() + USERS_PER_READ);
-        let batch: Vec<T> = replica.read(|view| batch.map(|at| query(view, at)).collect())?;
+        let batch: Vec<T> = replica
+            .read(|view| batch.clone().map(|at| query(view, at)).collect())
+            .await?;
         results.extend(batch);
         yield_now().await;
     }
@@ -111,7 +113,7 @@ async fn sharing_users(
         upgrade::commit(ctx, &replica, Feature::RECEIPTS, command).await?;
         ctx.presence.notify_reads_changed(replica.shard(), &[], &[number]);
     }
-    let sharing = replica.read(|view| receipts::is_sharing(view, number))?;
+    let sharing = replica.read(|view| receipts::is_sharing(view, number)).await?;
     let enabled = profiles::settings(ctx, app).await?.read_receipts;
     Ok(ReceiptsReply::Sharing { enabled, sharing })
 }
@@ -142,7 +144,7 @@ async fn gather(ctx: &Context, info: &ChannelInfo, purpose: Purpose) -> Result<C
         tokio::try_join!(positions(ctx, info, members), blocks(ctx, app, blocking))?;
     // After the positions were read, so that the log has every entry that they name.
     replica.linearize().await?;
-    let epoch = replica.read(|view| receipts::epoch(view, number))?;
+    let epoch = replica.read(|view| receipts::epoch(view, number)).await?;
     let epoch = epoch.ok_or_else(|| channel_unknown(number))?;
     let readers = read_each(&replica, read_positions.len(), |view, at| {
         let (reader, position) = &read_positions[at];
@@ -165,7 +167,7 @@ async fn gather(ctx: &Context, info: &ChannelInfo, purpose: Purpose) -> Result<C
 
 fn is_enabled_locally(ctx: &Context, app: &AppId) -> bool {
     let meta = ctx.cluster.replica(META_SHARD);
-    let settings = meta.and_then(|meta| meta.read(|view| query::app_settings(view, app)));
+    let settings = meta.and_then(|meta| meta.read_blocking(|view| query::app_settings(view, app)));
     settings.is_ok_and(|settings| settings.read_receipts)
 }
 

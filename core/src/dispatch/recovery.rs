@@ -124,7 +124,7 @@ async fn page(ctx: &Context, shard: ShardId, tick: u32, query: &[u8]) -> Result<
     let replica = ctx.cluster.replica_even_if_closed(shard)?;
     let state = ctx.cluster.state()?;
     replica.linearize().await?;
-    let record = replica.read(recovery::progress)?;
+    let record = replica.read(recovery::progress).await?;
     let query = recovery::decode(query).map_err(|error| refused(Code::Internal, error.to_string()))?;
     if record.tick < tick || record.is_closed && matches!(query, Query::Watermark { .. }) {
         return Err(refused(
@@ -136,13 +136,13 @@ async fn page(ctx: &Context, shard: ShardId, tick: u32, query: &[u8]) -> Result<
         |id: ShardId, key: PlacementKey<'_>| state.map.shard_of(key).is_some_and(|info| info.id == id);
     Ok(match query {
         Query::References { of: id, cursor } => {
-            let mut page = replica.read(|view| recovery::references(view, &cursor))?;
+            let mut page = replica.read(|view| recovery::references(view, &cursor)).await?;
             page.items
                 .retain(|item| is_on(id, PlacementKey::Group(&item.app, &item.group)));
             recovery::encode(&page)
         }
         Query::Users { of: id, cursor } => {
-            let mut page = replica.read(|view| recovery::names(view, &cursor))?;
+            let mut page = replica.read(|view| recovery::names(view, &cursor)).await?;
             page.items.retain(|(app, user, number)| {
                 number.is_some() && is_on(id, PlacementKey::Directory(app, user))
             });

@@ -9,9 +9,9 @@ use throng_protocol::cluster::{Direction, Reply, ReplyResult};
 use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
 use throng_protocol::placement::Plane;
+use throng_state::View;
 use throng_state::limits::REMOVED_RUN_SCAN_MAX;
 use throng_state::query::removed_runs::{self, RunSearch};
-use tokio::task::yield_now;
 
 use super::Context;
 use super::message::{ShardChannel, channel_unknown};
@@ -62,12 +62,10 @@ pub(super) async fn skip(
     let replica = ctx.cluster.replica_of(log.shard, Plane::Message)?;
     replica.check_lease().await?;
     let record = replica
-        .read(|view| removed_runs::log(view, channel))?
+        .read(|view| removed_runs::log(view, channel))
+        .await?
         .ok_or_else(|| channel_unknown(channel))?;
-    let _permit = replica
-        .queues()
-        .read_permit(|| Some(Flow::group(&record.info.app, &record.info.group)))
-        .await?;
+    let owner = || Some(Flow::group(&record.info.app, &record.info.group));
     let kind = (channel, record.epoch, skips_replies);
     let mut search = RunSearch {
         channel,
@@ -85,16 +83,21 @@ pub(super) async fn skip(
                 last
             };
         }
-        if replica.read(|view| search.step(view))? {
+        let step = move |view: &dyn View| {
+            let mut next = search;
+            next.step(view).map(|is_done| (next, is_done))
+        };
+        let is_done;
+        (search, is_done) = replica.read_history(&owner, step).await?;
+        if is_done {
             break;
         }
-        yield_now().await;
     }
     if anchor.0.abs_diff(search.end.0) >= REMOVED_RUN_SCAN_MAX as u64 {
         ctx.removed_runs
             .insert(kind, start.min(search.end), start.max(search.end));
     }
-    let seq = replica.read(|view| search.page_anchor(view))?;
+    let seq = replica.read(|view| search.page_anchor(view)).await?;
     Ok(Reply::Anchor(Position {
         epoch: record.epoch,
         seq,

@@ -73,9 +73,10 @@ pub(super) async fn execute(ctx: &Context, request: ReportsRequest) -> ReplyResu
 async fn commit_unless_noop(ctx: &Context, replica: &Replica, command: ReportCommand) -> Result<(), Refusal> {
     let claims = &command.claims;
     let flow = Flow::group(&claims.app, &claims.group);
-    let permit = replica.queues().read_permit(|| Some(flow)).await?;
-    let has_effect = replica.read(|view| query::changes_report(view, &command))?;
-    drop(permit);
+    let owner = || Some(flow.clone());
+    let has_effect = replica
+        .read_history(&owner, |view| query::changes_report(view, &command))
+        .await?;
     if !has_effect.map_err(denied)? {
         return Ok(());
     }
@@ -123,7 +124,7 @@ async fn read(
     };
     let app = flow.owner().clone();
     let limit = (limit as usize).clamp(1, REPORTS_LISTED_MAX);
-    let _permit = replica.queues().read_permit(|| Some(flow)).await?;
+    let owner = || Some(flow.clone());
     let query = query::ReportQuery {
         app: &app,
         claims: claims.as_ref(),
@@ -131,7 +132,9 @@ async fn read(
         after,
         limit,
     };
-    let page = replica.read(|view| query::reports(view, query))?;
+    let page = replica
+        .read_history(&owner, |view| query::reports(view, query))
+        .await?;
     page.map(Reply::Reports).map_err(denied)
 }
 
@@ -147,7 +150,7 @@ async fn linearized(ctx: &Context, shard: ShardId, feature: Feature) -> Result<A
 fn local_settings(ctx: &Context, app: &AppId) -> Result<AppSettings, Refusal> {
     ctx.cluster
         .replica(META_SHARD)?
-        .read(|view| query::app_settings(view, app))
+        .read_blocking(|view| query::app_settings(view, app))
 }
 
 /// Removes expired evidence whenever this node leads a message shard. Ends when the replica stops.
@@ -172,7 +175,10 @@ async fn expire_all(ctx: &Context, replica: &Replica, now_ms: u64) -> Result<(),
         seconds => now_ms.saturating_sub(u64::from(seconds) * 1_000),
     };
     let mut after = None;
-    while let Some((app, oldest_ms)) = replica.read(|view| query::oldest_evidence(view, after.as_ref()))? {
+    while let Some((app, oldest_ms)) = replica
+        .read(|view| query::oldest_evidence(view, after.as_ref()))
+        .await?
+    {
         // The leader of the meta shard confirms the limit, because a lagging replica may have a shorter one.
         if oldest_ms < cutoff(local_settings(ctx, &app)?)
             && let before_ms = cutoff(profiles::settings(ctx, &app).await?)

@@ -103,7 +103,7 @@ impl Search<'_> {
             .searches
             .group_permit(self.group, prepared_by, overloads)
             .await?;
-        let shards = self.shards(&replica)?;
+        let shards = self.shards(&replica).await?;
         let sender = match &self.sender {
             Some(user) => match known_number(ctx, self.group.app, user, prepared_by).await? {
                 None => return Ok(HitPage::default()),
@@ -125,7 +125,7 @@ impl Search<'_> {
         }
         // The reader's rights have changed meanwhile, so the channels may have too.
         gather.grant = self.authorize(ctx, &replica).await?;
-        let shards = self.shards(&replica)?;
+        let shards = self.shards(&replica).await?;
         Ok(gather.run(ctx, &shards).await.0)
     }
 
@@ -134,10 +134,12 @@ impl Search<'_> {
         let GroupRef { app, group } = self.group;
         replica.linearize().await?;
         let Some((user, number)) = &self.reader else {
-            let info = replica.read(|view| query::group_info(view, app, group))?;
+            let info = replica.read(|view| query::group_info(view, app, group)).await?;
             return info.map(|_| None).ok_or_else(|| group_unknown(group));
         };
-        let status = replica.read(|view| query::member_status(view, app, group, *number))?;
+        let status = replica
+            .read(|view| query::member_status(view, app, group, *number))
+            .await?;
         issue_grant(ctx, replica, self.group, user, *number, status).map(Some)
     }
 
@@ -165,8 +167,8 @@ impl Search<'_> {
     }
 
     /// The channels to search, by shard.
-    fn shards(&self, replica: &Replica) -> Result<BTreeMap<ShardId, BTreeSet<ChannelNumber>>, Refusal> {
-        let channels = replica.read(|view| self.readable_channels(view))?;
+    async fn shards(&self, replica: &Replica) -> Result<BTreeMap<ShardId, BTreeSet<ChannelNumber>>, Refusal> {
+        let channels = replica.read(|view| self.readable_channels(view)).await?;
         if channels.len() < self.channels.len() {
             // The same for a missing and an inaccessible channel.
             return Err(refused(Code::ChannelUnknown, "the group has no such channel"));

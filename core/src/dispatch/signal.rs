@@ -77,7 +77,9 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Reply
         admit(ctx, &claims, None, &content.users, is_copy).await?;
         return Ok(Reply::Done);
     }
-    let verdict = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
+    let verdict = replica
+        .read(|view| query::signal(view, channel, &claims, now_ms))
+        .await?;
     let fenced = verdict.map_err(denied)?;
     admit(ctx, &claims, channel, &content.users, is_copy).await?;
     let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
@@ -108,7 +110,7 @@ async fn admit(
 
 /// Refuses a sender whose grant alone forbids signals.
 fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
-    let verdict = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
+    let verdict = replica.read_blocking(|view| query::signal_by_grant(view, claims, now_ms))?;
     verdict.map_err(denied)
 }
 

@@ -101,7 +101,7 @@ pub(super) fn channel_names(ctx: &Context, channels: &[(ShardId, ChannelNumber)]
         .take(CHANNEL_NAMES_MAX)
         .filter_map(|(shard, number)| {
             let replica = ctx.cluster.replica_of(*shard, Plane::Message).ok()?;
-            replica.read(|view| query::channel(view, *number)).ok()?
+            replica.read_blocking(|view| query::channel(view, *number)).ok()?
         });
     Reply::ChannelNames(names.collect())
 }

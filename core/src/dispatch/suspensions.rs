@@ -33,11 +33,12 @@ pub(super) async fn execute(ctx: &Context, request: SuspensionRequest) -> ReplyR
         SuspensionRequest::List { app, after, limit } => {
             meta.linearize().await?;
             SuspensionReply::Page(
-                meta.read(|view| stored::list(view, &app, after, limit, ctx.cluster.now_ms()))?,
+                meta.read(|view| stored::list(view, &app, after, limit, ctx.cluster.now_ms()))
+                    .await?,
             )
         }
         SuspensionRequest::Changes { after } => {
-            SuspensionReply::Changes(meta.read(|view| stored::changes(view, after))?)
+            SuspensionReply::Changes(meta.read(|view| stored::changes(view, after)).await?)
         }
         SuspensionRequest::Await { position } => {
             ctx.cluster.moderation.suspensions.await_position(position).await;
@@ -46,10 +47,14 @@ pub(super) async fn execute(ctx: &Context, request: SuspensionRequest) -> ReplyR
         SuspensionRequest::IsDeleting { shard, app, number } => {
             let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
             replica.linearize().await?;
-            let position = meta.read(|view| stored::last_deletion(view, &app, number))?;
-            let is_deleting = replica.read(|view| {
-                Ok(stored::cursor(view)? < position || stored::is_scan_target(view, &app, number)?)
-            })?;
+            let position = meta
+                .read(|view| stored::last_deletion(view, &app, number))
+                .await?;
+            let is_deleting = replica
+                .read(|view| {
+                    Ok(stored::cursor(view)? < position || stored::is_scan_target(view, &app, number)?)
+                })
+                .await?;
             SuspensionReply::IsDeleting(is_deleting)
         }
     };
@@ -61,11 +66,13 @@ async fn set(ctx: &Context, meta: &Replica, update: SuspensionUpdate) -> Result<
     let cluster = &ctx.cluster;
     meta.linearize().await?;
     let proposed_ms = cluster.now_ms();
-    let before = meta.read(|view| stored::in_effect(view, &update.app, update.number, proposed_ms))?;
+    let before = meta
+        .read(|view| stored::in_effect(view, &update.app, update.number, proposed_ms))
+        .await?;
     let update = Box::new(update);
     let command = Command::Meta(MetaCommand::Suspend { update, proposed_ms });
     upgrade::commit(ctx, meta, Feature::SUSPENSIONS, command).await?;
-    let position = meta.read(stored::last_position)?;
+    let position = meta.read(stored::last_position).await?;
     let request = Request::from(SuspensionRequest::Await { position });
     let mut calls = Vec::new();
     for node in cluster.other_nodes() {
@@ -145,7 +152,7 @@ pub(super) async fn follow(ctx: Arc<Context>, replica: Arc<Replica>) {
 async fn follow_as_leader(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
     let meta = ctx.cluster.replica(META_SHARD)?;
     let mut applied = meta.watch_applied();
-    let mut after = replica.read(stored::cursor)?;
+    let mut after = replica.read(stored::cursor).await?;
     loop {
         applied.mark_unchanged();
         match act_on_next(ctx, &meta, replica, after).await? {
@@ -169,7 +176,7 @@ async fn act_on_next(
     let Some(stored::FollowUp {
         announcement,
         cleanup,
-    }) = next()?
+    }) = next().await?
     else {
         return Ok(None);
     };
@@ -185,7 +192,7 @@ async fn act_on_next(
         let age = Duration::from_millis(ctx.cluster.now_ms().saturating_sub(position.millis()));
         sleep(SUSPENSION_CLEANUP_DELAY.saturating_sub(age)).await;
         // The suspension may have been lifted meanwhile, which ends the period.
-        if let Some(cleanup) = next()?.and_then(|follow_up| follow_up.cleanup) {
+        if let Some(cleanup) = next().await?.and_then(|follow_up| follow_up.cleanup) {
             let command = MessageCommand::QueueCleanup(Box::new(cleanup));
             replica.propose(Command::Message(command)).await?;
             replica.scan_queued().notify_one();

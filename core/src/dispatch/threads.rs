@@ -11,9 +11,9 @@ use throng_protocol::ids::{ChannelNumber, ClientMessageId, UserId, UserNumber};
 use throng_protocol::model::StoredOptions;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_protocol::rate_limit::Kind;
-use throng_state::Verdict;
 use throng_state::command::{Command, MessageCommand, PinCommand, ThreadCommand};
 use throng_state::query::{self, IndexQuery};
+use throng_state::{ApplyError, Verdict, View};
 
 use super::authorization::writer;
 use super::message::{self, ShardChannel, redact_refusal};
@@ -95,7 +95,7 @@ pub(super) fn prepare_reply(
 ) -> Result<(), Refusal> {
     let Some(root) = options.thread else { return Ok(()) };
     upgrade::require(ctx, replica, Feature::THREADS)?;
-    let mut users = replica.read(|view| query::reply_recipients(view, channel, root.seq))?;
+    let mut users = replica.read_blocking(|view| query::reply_recipients(view, channel, root.seq))?;
     users.push((claims.user.clone(), claims.number));
     let inbox = |(user, number): &(UserId, UserNumber)| {
         let shard = ctx.cluster.shard_of(PlacementKey::Session(&claims.app, user));
@@ -109,7 +109,7 @@ pub(super) fn prepare_reply(
 async fn pin(ctx: &Context, replica: &Replica, command: &PinCommand) -> Result<(), Refusal> {
     // Unlike a reaction, it appends an entry at once, so the channel's limit applies.
     let admission = AdmissionRequest::granted(&command.claims, Some(command.channel), Kind::Change);
-    let dry_run = || replica.read(|view| query::forecast_pin(view, command));
+    let dry_run = |view: &dyn View| query::forecast_pin(view, command);
     let proposal = MessageCommand::Pin(command.clone());
     propose_if_effective(
         ctx,
@@ -123,7 +123,7 @@ async fn pin(ctx: &Context, replica: &Replica, command: &PinCommand) -> Result<(
 
 async fn update_thread(ctx: &Context, replica: &Replica, command: &ThreadCommand) -> Result<(), Refusal> {
     let admission = AdmissionRequest::granted(&command.claims, None, Kind::Change);
-    let dry_run = || replica.read(|view| query::forecast_thread_update(view, command));
+    let dry_run = |view: &dyn View| query::forecast_thread_update(view, command);
     let proposal = MessageCommand::UpdateThread(command.clone());
     let key = key((command.channel, command.update.root));
     propose_if_effective(ctx, replica, (&admission, key), &dry_run, proposal).await
@@ -135,7 +135,7 @@ async fn notify_devices(ctx: &Context, replica: &Replica, command: &ThreadComman
     let session_shard = ctx
         .cluster
         .shard_of(PlacementKey::Session(&claims.app, &claims.user));
-    let info = replica.read(|view| query::channel(view, command.channel))?;
+    let info = replica.read(|view| query::channel(view, command.channel)).await?;
     let (Ok(shard), Some(info)) = (session_shard, info) else {
         return Ok(());
     };
@@ -153,20 +153,23 @@ fn key(subject: impl Hash) -> ClientMessageId {
     ClientMessageId(BuildHasherDefault::<DefaultHasher>::default().hash_one(subject))
 }
 
+/// Whether a command would have an effect.
+type DryRun<'a> = dyn Fn(&dyn View) -> Result<Verdict<bool>, ApplyError> + Sync + 'a;
+
 /// Proposes a command only if a dry run has an effect, so that retries and refusals cost neither a log entry nor a token.
 async fn propose_if_effective(
     ctx: &Context,
     replica: &Replica,
     (admission, key): (&AdmissionRequest<'_>, ClientMessageId),
-    dry_run: &(dyn Fn() -> Result<Verdict<bool>, Refusal> + Sync),
+    dry_run: &DryRun<'_>,
     command: MessageCommand,
 ) -> Result<(), Refusal> {
     // Later calls must not overtake an attempt that its edge has given up.
     let _attempt = ctx.attempts.begin(admission, key).await?;
-    if !matches!(dry_run()?, Ok(true)) {
+    if !matches!(replica.read(dry_run).await?, Ok(true)) {
         // The applied state may lack an acknowledged call. A proposal is ordered after that one, but an answer needs a barrier.
         replica.linearize().await?;
-        if !dry_run()?.map_err(denied)? {
+        if !replica.read(dry_run).await?.map_err(denied)? {
             return Ok(());
         }
     }

@@ -31,12 +31,12 @@ pub(super) async fn report(ctx: &Context, shard: ShardId, report: TypingReport) 
     let mut last_fence = None;
     for typist in typists {
         let typing = match typist.grant {
-            Some(grant) => authorize(ctx, &replica, channel, Requester::Member(grant), typist.signal).map(
-                |(fenced, typing)| {
+            Some(grant) => authorize(ctx, &replica, channel, Requester::Member(grant), typist.signal)
+                .await
+                .map(|(fenced, typing)| {
                     last_fence = Some(fenced);
                     typing
-                },
-            ),
+                }),
             None => Ok(Typing {
                 number: typist.number,
                 name: None,
@@ -64,13 +64,13 @@ pub(super) async fn single(
     actor: Requester,
     id: u64,
 ) -> ReplyResult {
-    let (fenced, typing) = authorize(ctx, replica, channel, actor, id)?;
+    let (fenced, typing) = authorize(ctx, replica, channel, actor, id).await?;
     record(ctx, replica, channel, fenced, vec![(0, typing)]).await?;
     Ok(Reply::Done)
 }
 
 /// Returns the version of the group's last fence, and the signal.
-fn authorize(
+async fn authorize(
     ctx: &Context,
     replica: &Replica,
     channel: ChannelNumber,
@@ -79,7 +79,9 @@ fn authorize(
 ) -> Result<(u64, Typing), Refusal> {
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, actor, now_ms)?;
-    let verdict = replica.read(|view| query::signal(view, Some(channel), &claims, now_ms))?;
+    let verdict = replica
+        .read(|view| query::signal(view, Some(channel), &claims, now_ms))
+        .await?;
     let typing = Typing {
         number: claims.number,
         name: Some(claims.user),

@@ -154,22 +154,27 @@ pub(super) async fn reads(
     replica.linearize().await?;
     // Take the index before the reads, so that a concurrent change is reported again later.
     let index = replica.applied();
-    let all = replica.read(|view| query::read_all(view, user))?;
+    let all = replica.read(|view| query::read_all(view, user)).await?;
     let mut left = HIDDEN_UNREAD_MAX;
     let mut reads = Vec::with_capacity(channels.len());
     for chunk in channels.chunks(CHANNELS_PER_YIELD) {
-        replica.read(|view| {
-            for channel in chunk {
-                let read = query::channel_read(view, user, &all, *channel, left)?;
-                left = left.saturating_sub(read.hidden.len());
-                reads.push(read);
-            }
-            Ok(())
-        })?;
+        let (batch, rest) = replica
+            .read(|view| {
+                let (mut batch, mut left) = (Vec::with_capacity(chunk.len()), left);
+                for channel in chunk {
+                    let read = query::channel_read(view, user, &all, *channel, left)?;
+                    left = left.saturating_sub(read.hidden.len());
+                    batch.push(read);
+                }
+                Ok((batch, left))
+            })
+            .await?;
+        left = rest;
+        reads.extend(batch);
         yield_now().await;
     }
     let has_inbox = match &settings {
-        Some((number, _)) => replica.read(|view| query::inbox_version(view, *number))? > 0,
+        Some((number, _)) => replica.read(|view| query::inbox_version(view, *number)).await? > 0,
         None => false,
     };
     let settings = match settings {
@@ -207,23 +212,26 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupUnread
     for GroupUnreadQuery { grant, channels } in &groups {
         let claims = claims(ctx, grant, now_ms)?;
         // Check the grant even if nothing has changed: the edge is about to send this user the group's list updates.
-        if let Some(refusal) = replica.read(|view| fence_refusal(view, &claims))? {
+        if let Some(refusal) = replica.read(|view| fence_refusal(view, &claims)).await? {
             return Err(refusal);
         }
-        let is_fenced =
-            replica.read(|view| query::is_fenced_since(view, claims.group_ref(), claims.version))?;
+        let is_fenced = replica
+            .read(|view| query::is_fenced_since(view, claims.group_ref(), claims.version))
+            .await?;
         let has_threads = channels.iter().any(|query| query.threads);
         for chunk in channels.chunks(if has_threads {
             THREADS_COUNT_BATCH
         } else {
             COUNT_BATCH
         }) {
-            let counted = replica.read(|view| {
-                let counted = chunk
-                    .iter()
-                    .map(|query| count_channel(view, query, &claims, is_fenced, index, now_ms));
-                counted.collect::<Result<Vec<_>, _>>()
-            })?;
+            let counted = replica
+                .read(|view| {
+                    let counted = chunk
+                        .iter()
+                        .map(|query| count_channel(view, query, &claims, is_fenced, index, now_ms));
+                    counted.collect::<Result<Vec<_>, _>>()
+                })
+                .await?;
             for result in counted {
                 let mut result = result?;
                 if let UnreadResult::Unread(unread) = &mut result {

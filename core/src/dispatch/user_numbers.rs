@@ -33,7 +33,7 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
     let replica = ctx.cluster.replica(shard)?;
     require_current(ctx, &replica).await?;
-    if let Some(number) = replica.read(|view| query::user_number(view, &app, &user))? {
+    if let Some(number) = replica.read(|view| query::user_number(view, &app, &user)).await? {
         return Ok(number);
     }
     extract(register(ctx, &replica, ManagementCommand::RegisterUser { app, user }, 1).await?)
@@ -50,10 +50,12 @@ pub(super) async fn directory(
 ) -> ReplyResult {
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
-    let query::DirectoryPage { users, next } = replica.read(|view| match number {
-        Some(number) => query::find_user(view, app, after, number),
-        None => query::users(view, app, after, limit.min(MEMBERS_PAGE_MAX) as usize),
-    })?;
+    let query::DirectoryPage { users, next } = replica
+        .read(|view| match number {
+            Some(number) => query::find_user(view, app, after, number),
+            None => query::users(view, app, after, limit.min(MEMBERS_PAGE_MAX) as usize),
+        })
+        .await?;
     Ok(Reply::Directory { users, next })
 }
 
@@ -123,13 +125,15 @@ pub(super) async fn users(ctx: &Context, app: AppId, users: Vec<UserId>) -> Resu
     let replica = ctx.cluster.replica(shard)?;
     require_current(ctx, &replica).await?;
     // Stops at the first new user: `apply` looks all of them up anyway.
-    let existing = replica.read(|view| {
-        let numbers = users.iter().map(|user| query::user_number(view, &app, user));
-        numbers
-            .map(Result::transpose)
-            .collect::<Option<Result<_, _>>>()
-            .transpose()
-    })?;
+    let existing = replica
+        .read(|view| {
+            let numbers = users.iter().map(|user| query::user_number(view, &app, user));
+            numbers
+                .map(Result::transpose)
+                .collect::<Option<Result<_, _>>>()
+                .transpose()
+        })
+        .await?;
     if let Some(numbers) = existing {
         return Ok(numbers);
     }
@@ -164,11 +168,11 @@ pub(super) async fn lookup(ctx: &Context, app: &AppId, user: &UserId) -> Result<
     let replica = ctx.cluster.replica(shard)?;
     require_current(ctx, &replica).await?;
     let read = || replica.read(|view| query::user_number(view, app, user));
-    if let Some(number) = read()? {
+    if let Some(number) = read().await? {
         return Ok(Some(number));
     }
     replica.linearize().await?;
-    read()
+    read().await
 }
 
 /// Checks that this replica may return a user number that it already knows. That needs no quorum, but once users can be erased it
@@ -185,7 +189,7 @@ async fn require_current(ctx: &Context, replica: &Replica) -> Result<(), Refusal
 async fn lease(ctx: &Context, replica: &Replica, count: u64) -> Result<(), Refusal> {
     // One lease at a time: callers that wait for the lock usually find that its holder has leased enough numbers.
     let _permit = replica.lock_number_lease().await;
-    let pool = replica.read(query::number_pool)?;
+    let pool = replica.read(query::number_pool).await?;
     if pool.left >= count {
         return Ok(());
     }

@@ -112,7 +112,7 @@ pub(crate) async fn serve(
         // Advance one channel per iteration, so that requests are handled between batches. `wake_if_pending` below re-arms the waker
         // while work is left.
         if let Some(channel) = lane.waker.dequeue() {
-            let step = lane.advance(channel);
+            let step = lane.advance(channel).await;
             let audience = lane.audience(channel, step.is_some());
             for event in step.iter().chain(&audience) {
                 lane.write(&mut writer, event).await?;
@@ -180,7 +180,7 @@ impl Lane<'_> {
         } else {
             (position.seq, fenced)
         };
-        let fences = fence_table(&replica, channel, from, known_fence_version)?;
+        let fences = fence_table(&replica, channel, from, known_fence_version).await?;
         let from = skip_removed(from, &fences);
         self.drop_feed(channel);
         self.registry.follow(&info, &self.waker);
@@ -231,7 +231,7 @@ impl Lane<'_> {
         let settled = |head: &ChannelHead| {
             position == Position::default() || (head.epoch == position.epoch && position.seq <= head.head)
         };
-        if let Some(head) = read()?.filter(settled) {
+        if let Some(head) = read().await?.filter(settled) {
             return Ok(head);
         }
         // Use a short timeout, because this blocks the lane's other channels.
@@ -245,16 +245,17 @@ impl Lane<'_> {
                 ));
             }
         }
-        read()?.ok_or_else(|| channel_unknown(channel))
+        read().await?.ok_or_else(|| channel_unknown(channel))
     }
 
     /// Returns a channel's next unsent event, and advances its cursor. If the read fails or the channel is deleted, ends the feed instead.
-    fn advance(&mut self, key: FeedKey) -> Option<FeedEvent> {
+    async fn advance(&mut self, key: FeedKey) -> Option<FeedEvent> {
         let (_, channel) = key;
         let feed = self.feeds.get_mut(&channel)?;
         let step = feed
             .replica
-            .read(|view| query::feed_step(view, channel, &feed.position));
+            .read(|view| query::feed_step(view, channel, &feed.position))
+            .await;
         let step = match step {
             Ok(Some(step)) => step,
             Ok(None) => {
@@ -302,22 +303,26 @@ impl Lane<'_> {
                     fence,
                 })
             }
-            FeedStep::Folded => self.restart_feed(key, None),
-            FeedStep::Reset { epoch, head } => self.restart_feed(key, Some((epoch, head))),
+            FeedStep::Folded => self.restart_feed(key, None).await,
+            FeedStep::Reset { epoch, head } => self.restart_feed(key, Some((epoch, head))).await,
         }
     }
 
     /// Restarts a feed with a fresh fence table: at its current position or, with `reset`, at the head of the log that replaced the
     /// old one.
-    fn restart_feed(&mut self, key: FeedKey, reset: Option<(Epoch, Seq)>) -> Option<FeedEvent> {
+    async fn restart_feed(&mut self, key: FeedKey, reset: Option<(Epoch, Seq)>) -> Option<FeedEvent> {
         let (_, channel) = key;
         let feed = self.feeds.get_mut(&channel)?;
         let from = reset.map_or(feed.position.sent, |(_, head)| head);
-        let started = fence_table(&feed.replica, channel, from, 0).and_then(|fences| {
-            let head = feed.replica.read(|view| query::channel_head(view, channel))?;
+        let started = async {
+            let fences = fence_table(&feed.replica, channel, from, 0).await?;
+            let head = feed
+                .replica
+                .read(|view| query::channel_head(view, channel))
+                .await?;
             Ok((fences, head.map_or(from, |head| head.head)))
-        });
-        let (fences, head) = match started {
+        };
+        let (fences, head) = match started.await {
             Ok(started) => started,
             Err(refusal) => return Some(self.refuse(channel, refusal)),
         };
@@ -426,14 +431,15 @@ fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
 }
 
 /// The fences a feed of a channel begins with, for an edge that has those up to version `known_fence_version`.
-fn fence_table(
+async fn fence_table(
     replica: &Replica,
     channel: ChannelNumber,
     from: Seq,
     known_fence_version: u64,
 ) -> Result<FenceTable, Refusal> {
-    let mut table =
-        replica.read(|view| query::fence_table_since(view, channel, from, known_fence_version))?;
+    let mut table = replica
+        .read(|view| query::fence_table_since(view, channel, from, known_fence_version))
+        .await?;
     if injected_bug!("feed_without_fences") {
         table.iter_mut().for_each(|table| table.fenced.clear());
     }

@@ -100,7 +100,7 @@ async fn metrics(State(sources): State<Arc<HttpSources>>) -> Response {
     metrics.storage.observe_disk(store.clone()).await;
     metrics.process.observe(&sources.node_paths());
     if let Some(meta) = cluster.shards.get(META_SHARD)
-        && let Ok(Some(completed_ms)) = meta.read(query::last_backup_ms)
+        && let Ok(Some(completed_ms)) = meta.read(query::last_backup_ms).await
     {
         metrics.storage.observe_backup(completed_ms);
     }

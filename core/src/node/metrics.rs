@@ -90,6 +90,8 @@ metrics! {
         seconds: Counter<f64, AtomicU64> = "store_synced_seconds",
         /// State records read; a lookup or scan that finds nothing counts as one.
         records_read: Counter = "records_read",
+        /// Reads that had to wait for the disk, and did so on a blocking thread.
+        cold_reads: Counter = "cold_reads",
         /// State records put or deleted by applied commands.
         records_written: Counter = "records_written",
         /// Old name of throng_core_store_synced_transactions_total.
@@ -174,6 +176,7 @@ impl Metrics {
         }
         for (from, to) in [
             (&metrics.records_read, &store.records_read),
+            (&metrics.cold_reads, &store.cold_reads),
             (&metrics.records_written, &store.records_written),
         ] {
             to.inner().store(from.load(Ordering::Relaxed), Ordering::Relaxed);

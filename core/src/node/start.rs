@@ -142,6 +142,7 @@ fn shard_context(
         clock,
         retention_interval,
         counters: Counters::default(),
+        cold_reads: Arc::default(),
         writers: Arc::default(),
         disk: Arc::default(),
         indexing: Default::default(),

@@ -103,7 +103,7 @@ pub(crate) async fn serve(
     loop {
         tokio::select! {
             request = reader.next() => match request? {
-                Some(request) => users.handle(&replica, cluster::decode_at(&request, version)?)?,
+                Some(request) => users.handle(&replica, cluster::decode_at(&request, version)?).await?,
                 None => return Ok(()),
             },
             () = edge_presence.wait_for_events() => users.write_events(&mut writer, version).await?,
@@ -112,7 +112,7 @@ pub(crate) async fn serve(
                 Err(Lagged) => users.pending_hints.extend(edge_presence.users()),
             },
             () = std::future::ready(()), if !users.pending_hints.is_empty() => {
-                let hints = users.next_hints(&replica).map_err(|_| PresenceError::Stopped)?;
+                let hints = users.next_hints(&replica).await.map_err(|_| PresenceError::Stopped)?;
                 write_inboxes(&mut writer, version, hints).await?;
                 yield_now().await;
             }
@@ -152,7 +152,7 @@ async fn leads(replica: &Replica) -> bool {
 }
 
 impl Users<'_> {
-    fn handle(&mut self, replica: &Replica, request: PresenceRequest) -> Result<(), PresenceError> {
+    async fn handle(&mut self, replica: &Replica, request: PresenceRequest) -> Result<(), PresenceError> {
         match request {
             PresenceRequest::Open { .. } => return Err(PresenceError::Unopened),
             PresenceRequest::Online { users } => {
@@ -163,6 +163,7 @@ impl Users<'_> {
                 }
                 // Do this after `set_online`, so that a concurrent sign-out is either already in the state or finds the user online.
                 self.queue_sign_outs(replica, &users)
+                    .await
                     .map_err(|_| PresenceError::Stopped)?;
                 let online = users.iter().filter(|user| self.edge_presence.is_online(**user));
                 self.pending_hints.extend(online);
@@ -194,28 +195,38 @@ impl Users<'_> {
 
     /// Queues the stored sign-outs of users who have come online. The lease check that opened the lane waited for the commands of
     /// earlier leaders to be applied.
-    fn queue_sign_outs(&self, replica: &Replica, users: &[UserNumber]) -> Result<(), Refusal> {
-        users.chunks(SIGN_OUTS_BATCH).try_for_each(|chunk| {
-            replica.read(|view| {
-                for user in chunk {
-                    if let Some(at_ms) = query::signed_out_ms(view, *user)? {
-                        self.edge_presence.queue_sign_out(*user, at_ms);
-                    }
+    async fn queue_sign_outs(&self, replica: &Replica, users: &[UserNumber]) -> Result<(), Refusal> {
+        for chunk in users.chunks(SIGN_OUTS_BATCH) {
+            let times: Vec<Option<u64>> = replica
+                .read(|view| {
+                    chunk
+                        .iter()
+                        .map(|user| query::signed_out_ms(view, *user))
+                        .collect()
+                })
+                .await?;
+            for (user, at_ms) in chunk.iter().zip(times) {
+                if let Some(at_ms) = at_ms {
+                    self.edge_presence.queue_sign_out(*user, at_ms);
                 }
-                Ok(())
-            })
-        })
+            }
+        }
+        Ok(())
     }
 
     /// Builds the hints, with the current inbox versions, for the next batch of `pending_hints` users. These users are already online, so
     /// any later change reaches them as an update.
-    fn next_hints(&mut self, replica: &Replica) -> Result<InboxUpdate, Refusal> {
-        let users = std::iter::from_fn(|| self.pending_hints.pop_first()).take(INBOX_HINTS_BATCH);
-        let mut versions: Vec<(UserNumber, u64)> = replica.read(|view| {
-            users
-                .map(|user| Ok((user, query::inbox_version(view, user)?)))
-                .collect()
-        })?;
+    async fn next_hints(&mut self, replica: &Replica) -> Result<InboxUpdate, Refusal> {
+        let users = std::iter::from_fn(|| self.pending_hints.pop_first());
+        let users: Vec<UserNumber> = users.take(INBOX_HINTS_BATCH).collect();
+        let mut versions: Vec<(UserNumber, u64)> = replica
+            .read(|view| {
+                users
+                    .iter()
+                    .map(|user| Ok((*user, query::inbox_version(view, *user)?)))
+                    .collect()
+            })
+            .await?;
         versions.retain(|(_, version)| *version > 0);
         Ok(InboxUpdate::hints(versions))
     }

@@ -25,12 +25,14 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 async fn run_as_leader(context: &ShardContext, replica: &Replica) {
     let (mut group, mut app) = (None, None);
     loop {
-        let next = replica.read(|view| {
-            Ok((
-                query::next_message_scan(view, group.as_ref())?,
-                query::next_app_scan(view, app.as_ref())?,
-            ))
-        });
+        let next = replica
+            .read(|view| {
+                Ok((
+                    query::next_message_scan(view, group.as_ref())?,
+                    query::next_app_scan(view, app.as_ref())?,
+                ))
+            })
+            .await;
         let Ok(next) = next else { return };
         (group, app) = next;
         let proposed_ms = context.clock.now_ms();

@@ -75,7 +75,7 @@ async fn poll(
     replica: &Replica,
     source: ShardId,
 ) -> Result<Option<DraftCleanupStep>, Refusal> {
-    let after = replica.read(query::draft_cleanup)?.position(source);
+    let after = replica.read(query::draft_cleanup).await?.position(source);
     let page = inventory(env, source, rpc!(InventoryRequest::Deleted { after })).await?;
     Ok(page.map(|(through, channels)| DraftCleanupStep::Channels {
         channels,
@@ -89,7 +89,7 @@ async fn backfill(
     replica: &Replica,
     check: &mut Option<Check>,
 ) -> Result<bool, Refusal> {
-    match replica.read(query::draft_cleanup)?.backfill {
+    match replica.read(query::draft_cleanup).await?.backfill {
         Backfill::Indexing { .. } => propose(replica, DraftCleanupStep::Index).await.map(|_| true),
         Backfill::Checking => match check {
             Some(check) => check.step(env, replica).await,
@@ -150,7 +150,9 @@ impl Check {
     }
 
     async fn step(&mut self, env: &impl ShardEnv, replica: &Replica) -> Result<bool, Refusal> {
-        let next = replica.read(|view| query::settings_channels(view, self.after, CLEANUP_CHANNELS_MAX))?;
+        let next = replica
+            .read(|view| query::settings_channels(view, self.after, CLEANUP_CHANNELS_MAX))
+            .await?;
         let Some(&last) = next.last() else {
             return propose(replica, DraftCleanupStep::Checked).await;
         };

@@ -60,7 +60,9 @@ impl JournalSignals {
 pub(super) fn has_journal(replica: &Replica) -> bool {
     let count = Some(*replica.journal().added.borrow());
     let mut empty_at = replica.journal().empty_at.lock();
-    if replica.plane() == Plane::Message && *empty_at != count && replica.read(query::has_journal) == Ok(true)
+    if replica.plane() == Plane::Message
+        && *empty_at != count
+        && replica.read_blocking(query::has_journal) == Ok(true)
     {
         return true;
     }
@@ -128,7 +130,8 @@ impl<E: ShardEnv> Leader<'_, E> {
             added.mark_unchanged();
             let selected = self
                 .replica
-                .read(|view| query::references(view, done, &is_target))?;
+                .read(|view| query::references(view, done, &is_target))
+                .await?;
             let to = selected.to;
             let more = selected.more;
             if let Some(target) = target.filter(|_| !selected.channels.is_empty()) {

@@ -123,7 +123,7 @@ pub(crate) async fn maintain(host: &ShardHost, meta: &Replica) {
     loop {
         applied.mark_unchanged();
         let meta_index = meta.applied();
-        let Ok(apps) = meta.read(query::searched_apps) else {
+        let Ok(apps) = meta.read(query::searched_apps).await else {
             return;
         };
         context.indexing.searched_apps.send_if_modified(|current| {
@@ -213,6 +213,7 @@ pub(crate) async fn unindexed(host: &ShardHost, replica: &Replica, channels: &[C
             let watermark = stored.get(channel).copied();
             sum += replica
                 .read(|view| query::unindexed(view, *channel, watermark, until))
+                .await
                 .ok()?;
             consume_budget().await;
         }

@@ -71,14 +71,19 @@ async fn run_as_leader(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, re
     let mut sending: HashSet<ShardId> = HashSet::new();
     let mut senders: JoinSet<ShardId> = JoinSet::new();
     if injected_bug!("outbox_lost_by_new_leader")
-        && let Ok(outboxes) = replica.read(|view| query::outboxes(view, OUTBOX_TARGETS_MAX))
+        && let Ok(outboxes) = replica
+            .read(|view| query::outboxes(view, OUTBOX_TARGETS_MAX))
+            .await
     {
         for outbox in outboxes {
             acknowledge(replica, outbox.target, outbox.last).await;
         }
     }
     loop {
-        let Ok(outboxes) = replica.read(|view| query::outboxes(view, OUTBOX_TARGETS_MAX)) else {
+        let Ok(outboxes) = replica
+            .read(|view| query::outboxes(view, OUTBOX_TARGETS_MAX))
+            .await
+        else {
             return;
         };
         for outbox in outboxes {
@@ -122,7 +127,10 @@ async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, t
             (false, true) => OUTBOX_BATCH,
             (false, false) => OUTBOX_UNBATCHED_MAX,
         };
-        let Ok(pending) = replica.read(|view| query::outbox_pending(view, target, 0, limit)) else {
+        let Ok(pending) = replica
+            .read(|view| query::outbox_pending(view, target, 0, limit))
+            .await
+        else {
             return;
         };
         let Some(first) = pending.first().map(|record| record.number) else {

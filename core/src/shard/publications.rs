@@ -53,9 +53,11 @@ async fn round(context: &ShardContext, replica: &Replica, window: &mut Window) -
     let mut has_pending = false;
     while let Some(after) = next {
         let proposed_ms = context.clock.now_ms();
-        let due = replica.read(|view| {
-            query::publications_due(view, after, proposed_ms, &|channel| window.allowance(channel))
-        })?;
+        let due = replica
+            .read(|view| {
+                query::publications_due(view, after, proposed_ms, &|channel| window.allowance(channel))
+            })
+            .await?;
         next = due.next;
         has_pending = has_pending || due.has_marks;
         if due.messages.is_empty() {

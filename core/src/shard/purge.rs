@@ -30,7 +30,10 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
 async fn run_as_leader(context: &ShardContext, replica: &Replica) {
     loop {
-        let Ok(next) = replica.read(|view| next_step(context, view, replica.plane())) else {
+        let Ok(next) = replica
+            .read(|view| next_step(context, view, replica.plane()))
+            .await
+        else {
             return;
         };
         if let Some(command) = next

@@ -101,7 +101,10 @@ impl Queues {
     }
 
     /// Waits for the turn of a history read.
-    pub async fn read_permit(&self, flow: impl FnOnce() -> Option<Flow>) -> Result<Permit<'_>, Refusal> {
+    pub(super) async fn read_permit(
+        &self,
+        flow: impl FnOnce() -> Option<Flow>,
+    ) -> Result<Permit<'_>, Refusal> {
         let mut queued = None;
         let contended = || flow().inspect(|flow| queued = Some(flow.clone()));
         let queue = Queue::History(self.shard);
@@ -116,6 +119,11 @@ impl Queues {
         Ok(permit)
     }
 
+    /// The refusal of a read that has found no place in the node's pool of cold reads.
+    pub(super) fn shed_cold_read(&self, flow: Option<&Flow>, reason: Shed) -> Refusal {
+        self.shed(Queue::History(self.shard), flow, reason)
+    }
+
     fn shed(&self, queue: Queue, flow: Option<&Flow>, reason: Shed) -> Refusal {
         if reason != Shed::LowPriority {
             work::report(Feedback::Congested);
@@ -127,7 +135,7 @@ impl Queues {
 }
 
 /// A request leaves a queue when its caller gives up.
-fn wait_max() -> Duration {
+pub(super) fn wait_max() -> Duration {
     work::remaining().map_or(QUEUE_WAIT_MAX, |time| time.min(ADMITTED_WAIT_MAX))
 }
 

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::ShardContext;
 use super::burst::Source;
+use super::cold_reads::ColdReads;
 use super::disk_monitor::DiskMonitor;
 use super::events::EventRecorder;
 use super::fanout::{JournalSignals, has_journal};
@@ -83,6 +84,7 @@ pub(crate) struct Replica {
     reader: StateReader,
     receiver: ObserverReceiver,
     queues: Queues,
+    cold_reads: Arc<ColdReads>,
     counters: Counters,
     disk: Arc<DiskMonitor>,
     events: EventRecorder,
@@ -111,6 +113,7 @@ impl Replica {
     ) -> Self {
         Self {
             queues: Queues::new(info.id, Arc::clone(&context.writers), context.counters.clone()),
+            cold_reads: Arc::clone(&context.cold_reads),
             info,
             handle,
             reader,
@@ -170,8 +173,19 @@ impl Replica {
         &self.receiver.index
     }
 
-    /// Runs a query on a snapshot of the applied state, which may lag the leader's. An error stops the replica.
-    pub fn read<T>(&self, query: impl FnOnce(&dyn View) -> Result<T, ApplyError>) -> Result<T, Refusal> {
+    pub(super) fn reader(&self) -> &StateReader {
+        &self.reader
+    }
+
+    pub(super) fn cold_reads(&self) -> &Arc<ColdReads> {
+        &self.cold_reads
+    }
+
+    /// [`Self::read`] for a few records that are nearly always in memory. If they are not, it blocks the runtime and the shard.
+    pub fn read_blocking<T>(
+        &self,
+        query: impl FnOnce(&dyn View) -> Result<T, ApplyError>,
+    ) -> Result<T, Refusal> {
         self.check()?;
         self.reader
             .read(|view, _| query(view))
@@ -196,7 +210,7 @@ impl Replica {
         // An empty replica may yet install the snapshot of a closed shard.
         let has_data = self.applied() > 0;
         let is_closed = self
-            .read(throng_state::recovery::progress)
+            .read_blocking(throng_state::recovery::progress)
             .is_ok_and(|record| record.is_closed);
         self.is_open.store(has_data && !is_closed, Ordering::Relaxed);
         is_closed
@@ -286,7 +300,7 @@ impl Replica {
         if self.is_newest_version.load(Ordering::Relaxed) {
             return Ok(ClusterVersion::NEWEST);
         }
-        let level = self.read(query::cluster_version)?;
+        let level = self.read_blocking(query::cluster_version)?;
         self.is_newest_version
             .store(level == ClusterVersion::NEWEST, Ordering::Relaxed);
         Ok(level)
@@ -480,7 +494,7 @@ impl Replica {
         }
     }
 
-    fn check(&self) -> Result<(), Refusal> {
+    pub(super) fn check(&self) -> Result<(), Refusal> {
         match self.failed.get().cloned().or_else(|| self.reader.stopped()) {
             Some(reason) => Err(self.fail(&reason)),
             None => Ok(()),
@@ -488,7 +502,7 @@ impl Replica {
     }
 
     /// Marks the replica as failed, and returns the refusal for its requests. Only the first reason is logged and kept.
-    fn fail(&self, reason: &str) -> Refusal {
+    pub(super) fn fail(&self, reason: &str) -> Refusal {
         let reason = self.failed.get_or_init(|| {
             tracing::error!(shard = %self.shard(), reason, "this replica has stopped and no longer serves requests");
             self.failing.notify_one();

@@ -68,7 +68,9 @@ async fn run_pass(context: &ShardContext, replica: &Replica, proposed_ms: u64) -
     let mut after = ChannelNumber(0);
     let mut more = false;
     loop {
-        let found = replica.read(|view| query::retention_due(view, after, proposed_ms, RETENTION_SCAN_MAX));
+        let found = replica
+            .read(|view| query::retention_due(view, after, proposed_ms, RETENTION_SCAN_MAX))
+            .await;
         let (due, last) = match found {
             Ok(found) => found,
             Err(refusal) => {
@@ -97,7 +99,11 @@ async fn run_pass(context: &ShardContext, replica: &Replica, proposed_ms: u64) -
             None => break,
         }
     }
-    if !more && let Ok(true) = replica.read(|view| query::needs_clock_update(view, proposed_ms)) {
+    if !more
+        && let Ok(true) = replica
+            .read(|view| query::needs_clock_update(view, proposed_ms))
+            .await
+    {
         let advance_clock = MessageCommand::Sweep {
             channels: Vec::new(),
             proposed_ms,

@@ -4,6 +4,7 @@
 mod access;
 mod arrivals;
 mod basics;
+mod cold_reads;
 mod deletion;
 mod devices;
 mod diffusion;

@@ -55,6 +55,6 @@ pub(super) fn directory(cluster: &Cluster) -> NodeDirectory {
     directory.version = state.map.version;
     directory.nodes = nodes.into_iter().collect();
     let meta = cluster.shards.get(META_SHARD);
-    directory.past = meta.and_then(|meta| meta.read(query::past_nodes).ok().flatten());
+    directory.past = meta.and_then(|meta| meta.read_blocking(query::past_nodes).ok().flatten());
     directory
 }

@@ -78,7 +78,7 @@ async fn attempt(
 fn has_app(cluster: &Cluster, app: &AppId) -> Result<bool, Refusal> {
     Ok(cluster
         .replica(META_SHARD)?
-        .read(|view| query::app_keys(view, app))?
+        .read_blocking(|view| query::app_keys(view, app))?
         .is_some())
 }
 

@@ -147,14 +147,17 @@ impl Policies {
 
     /// Loads the apps that have changed, and returns whether any has. A change during the load causes another one.
     async fn reload(&self, meta: &Replica) -> Result<bool, Refusal> {
-        let version = meta.read(stored::version)?;
+        let version = meta.read(stored::version).await?;
         if self.state.borrow().loaded == version {
             return Ok(false);
         }
         // The copy also frees replaced automatons outside the lock.
         let cached = self.state.borrow().apps.clone();
         let mut apps: BTreeMap<AppId, Arc<App>> = BTreeMap::new();
-        while let Some(record) = meta.read(|view| stored::next_app(view, apps.keys().next_back()))? {
+        while let Some(record) = meta
+            .read(|view| stored::next_app(view, apps.keys().next_back()))
+            .await?
+        {
             let id = record.app.clone();
             let app = match cached.get(&id) {
                 Some(app) if app.version == record.version => Arc::clone(app),
@@ -198,8 +201,9 @@ async fn load_app(
     }
     app.default = app.resolve(&config.default);
     loop {
-        let page =
-            meta.read(|view| stored::overrides(view, &id, app.overrides.keys().next_back(), OVERRIDES_PAGE))?;
+        let page = meta
+            .read(|view| stored::overrides(view, &id, app.overrides.keys().next_back(), OVERRIDES_PAGE))
+            .await?;
         let is_last = page.len() < OVERRIDES_PAGE;
         for group_override in page {
             let rules = app.resolve(&group_override.policy);
@@ -215,7 +219,7 @@ async fn load_app(
 async fn compile(meta: &Replica, app: &AppId, infos: &[WordListInfo]) -> Result<Matcher, Refusal> {
     let (mut lists, mut count) = (Vec::new(), 0);
     for info in infos {
-        let list = meta.read(|view| stored::word_list(view, app, info))?;
+        let list = meta.read(|view| stored::word_list(view, app, info)).await?;
         count += list.words.len() + list.exceptions.len();
         lists.push(list);
     }

@@ -59,7 +59,7 @@ impl Suspensions {
     fn catch_up(&self, meta: &Replica) -> Result<(), Refusal> {
         loop {
             let after = self.users.borrow().position();
-            let page = meta.read(|view| stored::changes(view, after))?;
+            let page = meta.read_blocking(|view| stored::changes(view, after))?;
             if page.changes.is_empty() {
                 return Ok(());
             }

@@ -43,7 +43,7 @@ impl Policies {
         let mut loaded = None;
         loop {
             applied.mark_unchanged();
-            let Ok(changed) = meta.read(query::rate_limits_changed) else {
+            let Ok(changed) = meta.read(query::rate_limits_changed).await else {
                 return;
             };
             if loaded.replace(changed) != Some(changed) {
@@ -63,7 +63,8 @@ impl Policies {
 
     /// Reads the policies whose version has changed.
     async fn reload(&self, meta: &Replica) -> Result<(), Refusal> {
-        let versions: BTreeMap<AppId, u64> = meta.read(query::rate_limit_versions)?.into_iter().collect();
+        let versions: BTreeMap<AppId, u64> =
+            meta.read(query::rate_limit_versions).await?.into_iter().collect();
         self.0.write().retain(|app, _| versions.contains_key(app));
         for (app, version) in versions {
             let cached = self.0.read().get(&app).map(|(cached, _)| *cached);
@@ -83,7 +84,9 @@ async fn read_policy(meta: &Replica, app: &AppId) -> Result<Policy, Refusal> {
     let mut rules: Vec<Rule> = Vec::new();
     loop {
         let after = rules.last().map(|rule| (rule.target.clone(), rule.kind));
-        let page = meta.read(|view| query::rate_limit_rules(view, app, after.as_ref(), RULES_PAGE_MAX))?;
+        let page = meta
+            .read(|view| query::rate_limit_rules(view, app, after.as_ref(), RULES_PAGE_MAX))
+            .await?;
         let is_last = page.len() < RULES_PAGE_MAX;
         rules.extend(page.into_iter().map(|named| named.rule));
         if is_last {

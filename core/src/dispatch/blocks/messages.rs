@@ -55,8 +55,8 @@ fn addressees(replica: &Replica, command: &MessageCommand) -> Result<Option<Addr
         MessageCommand::Append(message) => match message.qualities.as_deref() {
             Some(stored) if message.claims.number != UserNumber(0) => {
                 if let Some(root) = stored.thread {
-                    let users =
-                        replica.read(|view| query::reply_recipients(view, message.channel, root.seq))?;
+                    let users = replica
+                        .read_blocking(|view| query::reply_recipients(view, message.channel, root.seq))?;
                     added.extend(users.into_iter().map(|(_, number)| number));
                     added.retain(|number: &UserNumber| *number != message.claims.number);
                 }
@@ -73,9 +73,10 @@ fn addressees(replica: &Replica, command: &MessageCommand) -> Result<Option<Addr
             let channel = change.channel;
             let seq = change.target.seq;
             let actor = change.claims.number;
-            let readers = replica.read(|view| query::targeted_readers(view, channel, seq, actor))?;
+            let readers = replica.read_blocking(|view| query::targeted_readers(view, channel, seq, actor))?;
             if mentions.is_some() {
-                previous_mentions = replica.read(|view| query::added_mentions(view, channel, seq))?;
+                previous_mentions =
+                    replica.read_blocking(|view| query::added_mentions(view, channel, seq))?;
             }
             (readers, mentions)
         }
@@ -103,7 +104,7 @@ async fn check_and_commit(
         Ok(blocked) => blocked,
         // The retry of a stored message needs no check, and an inaccessible channel must look nonexistent.
         Err(refusal) => {
-            return match replica.read(|view| query::forecast(view, &command))? {
+            return match replica.read(|view| query::forecast(view, &command)).await? {
                 Forecast::Stored(reply) => accepted(reply),
                 Forecast::Refused(StateReply::NoAccess) => Err(Refusal::NoAccess),
                 _ => Err(refusal),

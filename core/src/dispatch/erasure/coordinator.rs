@@ -97,7 +97,7 @@ async fn run_stage(ctx: &Context, meta: &Replica, stage: Stage) {
     let mut deferred: Vec<UserNumber> = Vec::new();
     loop {
         applied.mark_unchanged();
-        let Ok(mut jobs) = meta.read(query::erasure_jobs) else {
+        let Ok(mut jobs) = meta.read(query::erasure_jobs).await else {
             return;
         };
         jobs.retain(|job| !deferred.contains(&job.subject.number));
@@ -244,7 +244,7 @@ impl<'a> Batch<'a> {
 
     /// The applied map. The node's cached one may still lack a shard that other nodes already use.
     fn map(&self) -> Result<ClusterMap, Refusal> {
-        let map = self.meta.read(query::cluster_map)?;
+        let map = self.meta.read_blocking(query::cluster_map)?;
         map.ok_or_else(|| refused(Code::Unavailable, "the cluster has no map yet"))
     }
 

@@ -81,7 +81,7 @@ fn due(
         0 => u64::MAX,
         age_ms => ctx.cluster.now_ms().saturating_sub(age_ms),
     };
-    replica.read(|view| files::due(view, queue, after, through_ms, FILES_ADVANCED_MAX))
+    replica.read_blocking(|view| files::due(view, queue, after, through_ms, FILES_ADVANCED_MAX))
 }
 
 /// Handles the batch after `cursor`, which passes objects that cannot be deleted and starts over at the end of the queue. Returns

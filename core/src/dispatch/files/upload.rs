@@ -49,7 +49,7 @@ pub(super) async fn prepare(
         .await?;
     replica.linearize().await?;
     // Access comes first: any other refusal would reveal that a private channel exists.
-    let dry_run = replica.read(|view| files::forecast_upload(view, upload))?;
+    let dry_run = replica.read(|view| files::forecast_upload(view, upload)).await?;
     let is_stored = dry_run.map_err(denied)?;
     let store = store(ctx)?;
     let settings = settings(ctx);

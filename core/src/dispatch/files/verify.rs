@@ -34,7 +34,9 @@ pub(super) async fn range(ctx: &Context, replica: &Replica, after: &str) -> Resu
 async fn records(replica: &Replica, after: &str) -> Result<Records, Refusal> {
     replica.linearize().await?;
     let shard = replica.shard();
-    let page = replica.read(|view| files::records(view, shard, after, FILES_VERIFIED_MAX))?;
+    let page = replica
+        .read(|view| files::records(view, shard, after, FILES_VERIFIED_MAX))
+        .await?;
     let entry = |(file, record): (FileKey, FileRecord)| (file.object(shard), (record.state, record.size));
     Ok(page.into_iter().map(entry).collect())
 }

@@ -97,7 +97,7 @@ pub(in crate::dispatch) async fn screen(
         return Ok(None);
     }
     replica.linearize().await?;
-    if let Some(reply) = reply_if_noop(replica, command)? {
+    if let Some(reply) = reply_if_noop(replica, command).await? {
         return accepted(reply).map(Some);
     }
     let Some((naming, hook)) = reviewed.filter(|_| !is_blocked) else {
@@ -189,7 +189,7 @@ impl<'a> Naming<'a> {
 
     fn into_review(self, ctx: &Context, replica: &Replica) -> Result<Review, Refusal> {
         let read_status =
-            |group| replica.read(|view| query::member_status(view, self.app, group, self.number));
+            |group| replica.read_blocking(|view| query::member_status(view, self.app, group, self.number));
         let (sender, roles) = match (self.group.map(read_status).transpose()?, self.user) {
             (Some(MemberStatus::Member { name, roles, .. }), _) => (name, roles),
             (_, Some(user)) => (user.clone(), Vec::new()),

@@ -162,7 +162,7 @@ pub(super) fn blank_review(
     channel: ChannelNumber,
     kind: ReviewKind,
 ) -> Result<Review, Refusal> {
-    let info = replica.read(|view| query::channel(view, channel))?;
+    let info = replica.read_blocking(|view| query::channel(view, channel))?;
     let mut review = Review {
         id: 0,
         at_ms: ctx.cluster.now_ms(),
@@ -180,7 +180,8 @@ pub(super) fn blank_review(
         file_urls: Vec::new(),
     };
     if let ReviewKind::Edit(target) | ReviewKind::Extension(target) | ReviewKind::Reaction(target) = kind
-        && let Some(options) = replica.read(|view| query::message_options(view, channel, target.seq))?
+        && let Some(options) =
+            replica.read_blocking(|view| query::message_options(view, channel, target.seq))?
     {
         describe_message(&mut review, &options);
     }
@@ -235,7 +236,7 @@ pub(in crate::dispatch) async fn commit(
         ) => {
             // The previous leader may have committed it under another verdict, in an entry that is not applied here yet.
             replica.linearize().await?;
-            return match replica.read(|view| query::forecast(view, &command))? {
+            return match replica.read(|view| query::forecast(view, &command)).await? {
                 Forecast::Stored(reply) => accepted(reply),
                 _ => Err(rejected),
             };
@@ -276,7 +277,9 @@ async fn review(
                 && !write.content.attachments.is_empty()
             {
                 // It finds only files that this send could bind, so the hook gets no URL of another message's file.
-                let attachments = replica.read(|view| throng_state::files::of_send(view, message))?;
+                let attachments = replica
+                    .read(|view| throng_state::files::of_send(view, message))
+                    .await?;
                 // An earlier attempt may have bound them since the forecast. The retry gets its ack, or the refusal.
                 let attachments =
                     attachments.map_err(|_| refused(Code::Unavailable, "the files have just changed"))?;

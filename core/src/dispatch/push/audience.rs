@@ -21,12 +21,14 @@ pub(super) async fn numbers(
     check_max("users", users.len(), PAGE_USERS_MAX)?;
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
-    let numbers = replica.read(|view| {
-        users
-            .iter()
-            .map(|user| query::user_number(view, app, user))
-            .collect()
-    })?;
+    let numbers = replica
+        .read(|view| {
+            users
+                .iter()
+                .map(|user| query::user_number(view, app, user))
+                .collect()
+        })
+        .await?;
     Ok(PushReply::Numbers(numbers))
 }
 
@@ -49,6 +51,8 @@ pub(super) async fn members(
     }
     let replica = ctx.cluster.group_replica(group.app, group.group)?;
     replica.linearize().await?;
-    let page = replica.read(|view| query::push_audience(view, group, channels, selection))?;
+    let page = replica
+        .read(|view| query::push_audience(view, group, channels, selection))
+        .await?;
     Ok(PushReply::Members(page))
 }

@@ -9,7 +9,6 @@ use throng_protocol::model::ChannelInfo;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_protocol::push::PollCursor;
 use throng_state::query::{PushMessages, PushPoll};
-use tokio::task::yield_now;
 
 use crate::dispatch::Context;
 use crate::shard::replica::Replica;
@@ -30,11 +29,11 @@ pub(super) async fn poll(
         let home_shard = || cluster.map.shard_of(PlacementKey::Group(&info.app, &info.group));
         apps.contains(&info.app) && home_shard().is_some_and(|home_shard| home_shard.id == owner)
     };
-    let mut poll = resume(&replica, cursor);
-    while replica.read(|view| poll.step(view, is_needed))? {
-        yield_now().await;
-    }
-    let (cursor, channels) = poll.finish();
+    let poll = replica.read_steps(
+        || resume(&replica, cursor),
+        |poll, view| poll.step(view, is_needed),
+    );
+    let (cursor, channels) = poll.await?.finish();
     Ok(PushReply::Poll { cursor, channels })
 }
 
@@ -45,11 +44,8 @@ pub(super) async fn read(
 ) -> Result<PushReply, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.linearize().await?;
-    let mut messages = PushMessages::new(channels);
-    while replica.read(|view| messages.step(view))? {
-        yield_now().await;
-    }
-    Ok(PushReply::Messages(messages.finish()))
+    let messages = replica.read_steps(|| PushMessages::new(channels.clone()), PushMessages::step);
+    Ok(PushReply::Messages(messages.await?.finish()))
 }
 
 /// Starts a page on a linearized replica, from the change log if that covers it.

@@ -19,7 +19,9 @@ pub(super) async fn apps(ctx: &Context, apps: &[AppId]) -> Result<PushReply, Ref
     check_max("apps", apps.len(), APPS_PAGE_MAX)?;
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    let settings = meta.read(|view| apps.iter().map(|app| query::app_push(view, app)).collect())?;
+    let settings = meta
+        .read(|view| apps.iter().map(|app| query::app_push(view, app)).collect())
+        .await?;
     Ok(PushReply::Apps(settings))
 }
 
@@ -34,11 +36,14 @@ pub(super) async fn app_policy(
     }
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    match meta.read(|view| {
-        query::app_keys(view, &app)?
-            .map(|_| query::app_push(view, &app))
-            .transpose()
-    })? {
+    match meta
+        .read(|view| {
+            query::app_keys(view, &app)?
+                .map(|_| query::app_push(view, &app))
+                .transpose()
+        })
+        .await?
+    {
         Some((push, _)) => Ok(PushReply::Policy(push.policy)),
         None => Err(refused(Code::AppUnknown, format!("there is no app {app}"))),
     }
@@ -60,7 +65,10 @@ pub(super) async fn group_policy(
     }
     let app = &app;
     let group = &group;
-    match replica.read(|view| query::group_push(view, GroupRef { app, group }))? {
+    match replica
+        .read(|view| query::group_push(view, GroupRef { app, group }))
+        .await?
+    {
         Some(policy) => Ok(PushReply::Policy(policy)),
         None => Err(refused(Code::GroupUnknown, format!("there is no group {group}"))),
     }

@@ -42,6 +42,6 @@ pub(super) async fn rounds(
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
     Ok(PushReply::Rounds(
-        replica.read(|view| query::push_rounds(view, after))?,
+        replica.read(|view| query::push_rounds(view, after)).await?,
     ))
 }

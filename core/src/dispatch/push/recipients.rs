@@ -9,7 +9,6 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef, ShardId, UserNumber};
 use throng_protocol::placement::Plane;
 use throng_protocol::push::PAGE_USERS_MAX;
 use throng_state::query::{self, PushRecipients};
-use tokio::task::yield_now;
 
 use super::check_max;
 use crate::dispatch::Context;
@@ -25,7 +24,9 @@ pub(super) async fn followers(
 ) -> Result<PushReply, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     replica.linearize().await?;
-    let page = replica.read(|view| query::followers(view, GroupRef { app, group }, after, PAGE_USERS_MAX))?;
+    let page = replica
+        .read(|view| query::followers(view, GroupRef { app, group }, after, PAGE_USERS_MAX))
+        .await?;
     Ok(PushReply::Followers(
         page.into_iter().map(|(number, _)| number).collect(),
     ))
@@ -38,11 +39,8 @@ pub(super) async fn read(ctx: &Context, request: &RecipientsRequest) -> Result<P
     check_max("channels", request.channels.len(), UNREAD_CHANNELS_MAX)?;
     let replica = ctx.cluster.replica_of(request.shard, Plane::Session)?;
     replica.linearize().await?;
-    let mut query = PushRecipients::new(request);
-    while replica.read(|view| query.step(view))? {
-        yield_now().await;
-    }
-    let Some(mut recipients) = query.finish() else {
+    let query = replica.read_steps(|| PushRecipients::new(request), |query, view| query.step(view));
+    let Some(mut recipients) = query.await?.finish() else {
         let text = format!("the state of {users} recipients does not fit in one reply; request fewer");
         return Err(refused(Code::MessageTooLarge, text));
     };

@@ -70,7 +70,7 @@ pub(crate) fn unserved_shards(ctx: &Context) -> usize {
     let led = ctx.cluster.led_shards().into_iter();
     led.filter_map(|shard| ctx.cluster.shards.get(shard))
         .filter(|replica| replica.plane() == Plane::Management)
-        .filter(|replica| replica.read(query::has_push_progress).unwrap_or(false))
+        .filter(|replica| replica.read_blocking(query::has_push_progress).unwrap_or(false))
         .count()
 }
 

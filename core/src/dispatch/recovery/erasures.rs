@@ -53,12 +53,12 @@ async fn recent(leader: &Leader<'_>) -> StepResult<BTreeMap<UserNumber, ErasureR
     let meta = leader.ctx.cluster.replica(META_SHARD)?;
     let replica = leader.replica;
     let mut all = BTreeMap::new();
-    let mut until_ms = replica.read(recovery::time_ms)?;
+    let mut until_ms = replica.read(recovery::time_ms).await?;
     let mut next = Some(Bytes::new());
     while let Some(cursor) = next {
-        let page = meta.read(|view| recovery::erasures(view, &cursor))?;
+        let page = meta.read(|view| recovery::erasures(view, &cursor)).await?;
         for record in page.items {
-            if replica.read(|view| is_erased(view, record.number))? {
+            if replica.read(|view| is_erased(view, record.number)).await? {
                 until_ms = until_ms.max(record.requested_ms);
             }
             all.insert(record.number, record);
@@ -83,9 +83,11 @@ async fn subjects(
     let mut by_number = BTreeMap::new();
     let mut next = (!erasures.is_empty()).then(Bytes::new);
     while let Some(cursor) = next {
-        let page = leader.replica.read(|view| recovery::names(view, &cursor))?;
+        let page = leader.replica.read(|view| recovery::names(view, &cursor)).await?;
         for (app, user, number) in page.items {
-            let last = meta.read(|view| recovery::erased_number(view, &app, &user))?;
+            let last = meta
+                .read(|view| recovery::erased_number(view, &app, &user))
+                .await?;
             let Some(last) = last.and_then(|last| erasures.get(&last)) else {
                 continue;
             };

@@ -130,7 +130,8 @@ impl Leader<'_> {
             let mut acked = self.replica.outbox().progress();
             while !self
                 .replica
-                .read(|view| query::outbox_pending(view, peer, 0, 1))?
+                .read(|view| query::outbox_pending(view, peer, 0, 1))
+                .await?
                 .is_empty()
                 && timeout(RECOVERY_TIMEOUT, acked.changed()).await.is_ok()
             {}
@@ -279,7 +280,9 @@ impl Leader<'_> {
             let page: Page<Name> = self.query(peer, &Query::Users { of: id, cursor }).await?;
             let mut users = Vec::new();
             for (app, user, number) in page.items {
-                let erased = meta.read(|view| recovery::erased_number(view, &app, &user))?;
+                let erased = meta
+                    .read(|view| recovery::erased_number(view, &app, &user))
+                    .await?;
                 users.extend(
                     number
                         .filter(|number| Some(*number) > erased)
@@ -329,7 +332,7 @@ impl Leader<'_> {
     }
 
     pub fn record(&self) -> StepResult<RecoveryRecord> {
-        self.replica.read(recovery::progress)
+        self.replica.read_blocking(recovery::progress)
     }
 
     async fn scan(&self, scan: Scan) -> StepResult {

@@ -37,7 +37,10 @@ pub(super) async fn search(
     let mut readable = Vec::new();
     let mut group = None;
     for &channel in channels.iter().take(SEARCH_CHANNELS_MAX) {
-        if let Some(info) = replica.read(|view| accessible(view, channel, claims.as_ref()))?? {
+        if let Some(info) = replica
+            .read(|view| accessible(view, channel, claims.as_ref()))
+            .await??
+        {
             group.get_or_insert_with(|| (Flow::group(&info.app, &info.group), Scope::of(&info)));
             readable.push(channel);
         }
@@ -107,7 +110,7 @@ async fn verified_hits(
         };
         for chunk in candidates.chunks(SEARCH_VERIFY_BATCH) {
             for &candidate in chunk {
-                let hit = replica.read(|view| reread(view, candidate, claims))??;
+                let hit = replica.read(|view| reread(view, candidate, claims)).await??;
                 match hit.filter(|hit| hit.cursor() == candidate.cursor && matches(&lookup, hit)) {
                     Some(hit) => hits.push(hit),
                     None => _ = ctx.cluster.counters().search.stale_candidates.inc(),

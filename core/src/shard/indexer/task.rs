@@ -276,7 +276,10 @@ impl Indexer<'_> {
                 limit,
             })
             .await?;
-        let logs = self.replica.read(|view| query::logs_after(view, after, limit));
+        let logs = self
+            .replica
+            .read(|view| query::logs_after(view, after, limit))
+            .await;
         let mut channels: BTreeSet<_> = logs?.into_iter().collect();
         channels.extend(stored.keys().copied());
         // Both lists are complete up to the end of the first `limit` of their union.
@@ -340,23 +343,20 @@ impl Indexer<'_> {
         let mut entries = 0;
         let mut bytes = 0;
         for channel in channels {
-            let mut plan = IndexPlan::new(*channel, stored.get(channel).copied());
+            let start = || IndexPlan::new(*channel, stored.get(channel).copied());
             let has_capacity = |plan: &IndexPlan| {
                 entries + plan.entries < BATCH_ENTRIES && bytes + plan.bytes < self.batch_bytes
             };
-            if !has_capacity(&plan) {
+            if !has_capacity(&start()) {
                 break;
             }
-            loop {
-                let extended = self
-                    .replica
-                    .read(|view| plan.extend(view, &self.searched_apps, is_current, limit));
-                let has_more = extended?;
-                yield_now().await;
-                if !(should_write && has_more && has_capacity(&plan)) {
-                    break;
-                }
-            }
+            let searched_apps = &self.searched_apps;
+            let plan = self.replica.read_steps(start, |plan, view| {
+                let has_more = plan.extend(view, searched_apps, is_current, limit)?;
+                Ok(should_write && has_more && has_capacity(plan))
+            });
+            let plan = plan.await?;
+            yield_now().await;
             entries += plan.entries + plan.trim.map_or(0, |_| limit as usize);
             bytes += plan.bytes;
             plans.push(plan);
@@ -398,7 +398,10 @@ impl Indexer<'_> {
                 continue;
             }
             // A channel that has just been deleted needs no scope: no lookup names it, and its next plan clears it.
-            let info = self.replica.read(|view| query::channel(view, plan.channel))?;
+            let info = self
+                .replica
+                .read(|view| query::channel(view, plan.channel))
+                .await?;
             scopes.extend(info.map(|info| (plan.channel, Scope::of(&info))));
             if plan.stored.is_none() {
                 // A write may stop halfway, and no sweep would find documents without a watermark.
