@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +78,8 @@ pub struct Core {
     pub host: Host,
     /// Survives crashes.
     pub disk: SimDisk,
+    /// One key in this many is not in the page cache.
+    pub cold_reads: Option<NonZeroU64>,
     pub(crate) cpu: Arc<Cpu>,
     /// The number of times that its disk has been replaced.
     pub lost: u8,
@@ -148,6 +151,7 @@ impl Core {
             id,
             host: Host::new(net),
             disk: SimDisk::new(seed.wrapping_mul(31).wrapping_add(u64::from(id))),
+            cold_reads: None,
             cpu: Arc::default(),
             lost: 0,
             is_restored: false,
@@ -198,6 +202,9 @@ impl Core {
     pub fn start(&mut self, net: &Network, now: Us) -> std::io::Result<()> {
         let clock = self.host.boot(now)?;
         let (net, host, disk, id) = (net.clone(), self.host.id, self.disk.clone(), self.id);
+        if let Some(one_in) = self.cold_reads {
+            disk.set_cold_reads(one_in);
+        }
         // The previous process died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
         self.cpu.reset();

@@ -1,9 +1,11 @@
 //! The scheduler of one seed: it runs all hosts window by window, from the first boot to the final scan of the disks.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rand::Rng as _;
 use throng_protocol::cluster::NewNode;
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::sync::oneshot;
@@ -19,6 +21,7 @@ use crate::host::Host;
 use crate::net::{Conditions, Network, Us};
 use crate::rate_limits::{self, Rollout};
 use crate::recorder::Recorder;
+use crate::rng::stream;
 use crate::run::Run;
 use crate::{levels, scan, setup, stale, world};
 
@@ -87,6 +90,11 @@ impl Simulation {
             simulation.everyday.far = None;
             simulation.net.set(|net| net.far = None);
         }
+        let cold_reads = NonZeroU64::new(8).filter(|_| stream(seed, "cold reads").random_bool(1.0 / 3.0));
+        simulation
+            .cores
+            .iter_mut()
+            .for_each(|core| core.cold_reads = cold_reads);
         simulation
     }
 
