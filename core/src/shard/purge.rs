@@ -1,6 +1,6 @@
 //! Incremental purge of deleted data that is too large for one command, run by the shard's leader. The same steps backfill the
 //! by-user index of memberships that predate level 2. On a session shard, they remove the expired tombstones of inboxes; on the others, also
-//! expired events and bans.
+//! expired events and bans. When none of that is left, they backfill the indexes of cluster version 5.
 //!
 //! The remaining work is replicated state, so any later leader resumes where this one stopped. A step that is proposed twice
 //! removes the next records.
@@ -30,10 +30,11 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
 async fn run_as_leader(context: &ShardContext, replica: &Replica) {
     loop {
-        let Ok(next) = replica
-            .read(|view| next_step(context, view, replica.plane()))
-            .await
-        else {
+        let next = replica.read(|view| match next_step(context, view, replica.plane())? {
+            None => Ok(query::has_pending_backfill(view)?.then_some(Command::Backfill)),
+            next => Ok(next),
+        });
+        let Ok(next) = next.await else {
             return;
         };
         if let Some(command) = next
@@ -68,7 +69,12 @@ fn next_step(context: &ShardContext, view: &dyn View, plane: Plane) -> Result<Op
 
 /// Commits one purge step. Returns whether more work may be left; false on failure.
 async fn step(replica: &Replica, command: Command) -> bool {
+    let is_backfill = command == Command::Backfill;
     match replica.propose(command).await {
+        Ok(StateReply::Purged { more: false }) if is_backfill => {
+            tracing::info!(shard = %replica.shard(), "older data is indexed for erasures and retention");
+            true
+        }
         Ok(StateReply::Purged { more }) => more,
         Ok(other) => {
             tracing::error!(?other, "unexpected reply to a purge step");

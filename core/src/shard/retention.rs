@@ -1,16 +1,17 @@
 //! Retention passes: the leader of a message shard proposes the removal of expired entries, and advances the clock of an idle
 //! shard.
 //!
-//! `apply` decides which entries expire; the leader only detects that there is work. It reads only the channels that have a
-//! retention policy, and proposes no removal while none of their entries has expired.
+//! `apply` decides which entries expire; the leader only detects that there is work. It reads only the expired timers of
+//! channels. Until the shard has timers, as below cluster version 5, it examines every channel that has a retention policy.
 
 use std::sync::Arc;
 
-use throng_protocol::ids::ChannelNumber;
+use bytes::Bytes;
 use throng_state::Reply;
 use throng_state::command::{Command, MessageCommand};
 use throng_state::limits::RETENTION_CHANNELS_MAX;
 use throng_state::query;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::ShardContext;
@@ -65,11 +66,11 @@ impl PassStart {
 /// Proposes the removal of a bounded number of expired entries from the channels that have any. If none has, advances the shard clock
 /// when that is due. Returns whether more may be left; false on failure.
 async fn run_pass(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> bool {
-    let mut after = ChannelNumber(0);
+    let mut after = Bytes::new();
     let mut more = false;
     loop {
         let found = replica
-            .read(|view| query::retention_due(view, after, proposed_ms, RETENTION_SCAN_MAX))
+            .read(|view| query::due_channels(view, &after, proposed_ms, RETENTION_SCAN_MAX))
             .await;
         let (due, last) = match found {
             Ok(found) => found,
@@ -98,6 +99,7 @@ async fn run_pass(context: &ShardContext, replica: &Replica, proposed_ms: u64) -
             Some(last) => after = last,
             None => break,
         }
+        yield_now().await;
     }
     if !more
         && let Ok(true) = replica

@@ -1,5 +1,6 @@
 //! The entry point: decodes a committed command and dispatches it to the state machine of its plane.
 
+use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
 
 use crate::command::Command;
@@ -9,7 +10,10 @@ use crate::limits::Bounds;
 use crate::outcome::EarlyExit;
 use crate::reply::Reply;
 use crate::view::View;
-use crate::{cluster_version, erasure, events, management, message, meta, outbox, recovery, session};
+use crate::{
+    backfill, cluster_version, erasure, events, management, message, meta, outbox, recovery, session,
+    user_index,
+};
 
 /// Applies one committed command to a shard of `plane`.
 ///
@@ -61,6 +65,10 @@ pub fn apply_within(
         (Plane::Management | Plane::Message | Plane::Session, Command::Recovery(step)) => {
             recovery::apply(view, index, plane, step, &mut effects)
         }
+        (Plane::Management | Plane::Message | Plane::Session, Command::Backfill) => {
+            let more = backfill::step(view, plane, &mut effects)?;
+            Ok(Reply::Purged { more })
+        }
         (_, Command::Events(command)) if events::is_valid_on(plane, command) => {
             events::apply(&cx, plane, command, &mut effects)
         }
@@ -78,9 +86,29 @@ pub fn apply_within(
                 plane == Plane::Message || outbox::is_consecutive(effects.as_slice()),
                 "an outbox number is reused or skipped"
             );
+            update_indexes(&cx, plane, &command, &mut effects)?;
             Ok(effects.finish(&reply))
         }
         Err(EarlyExit::Reply(reply)) => Ok(Effects::at(level).finish(&reply)),
         Err(EarlyExit::Failure(error)) => Err(error),
+    }
+}
+
+/// Maintains the user index. The command that turns it on begins its backfill, which completes it at once on a new or small shard.
+fn update_indexes(
+    cx: &message::ApplyContext<'_>,
+    plane: Plane,
+    command: &Command,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    match command {
+        _ if plane == Plane::Meta => Ok(()),
+        _ if cx.level.indexes_users() => user_index::update(cx.view, cx.index, effects),
+        Command::Raise { level }
+            if ClusterVersion::new(*level).is_some_and(ClusterVersion::indexes_users) =>
+        {
+            backfill::step(cx.view, plane, effects).map(drop)
+        }
+        _ => Ok(()),
     }
 }

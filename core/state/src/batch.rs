@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use throng_protocol::model::ClusterVersion;
 
 use crate::effect::{Effect, Effects};
 use crate::keys::Key;
@@ -30,6 +31,11 @@ impl<'a> Batch<'a> {
             writes: BTreeMap::new(),
             changes: 0,
         }
+    }
+
+    /// The shard's cluster version.
+    pub(crate) fn level(&self) -> ClusterVersion {
+        self.effects.level()
     }
 
     /// Runs a handler and makes its writes visible.

@@ -82,6 +82,10 @@ pub enum Command {
     /// To any shard but meta: a step of the reconciliation after a shard was recovered.
     #[doc(hidden)]
     Recovery(Box<recovery::Step>),
+    /// To any shard but meta: adds the next records from before cluster version 5 to its indexes. Reply:
+    /// [`Purged`](crate::reply::Reply::Purged).
+    #[doc(hidden)]
+    Backfill,
 }
 
 impl Command {
@@ -110,6 +114,7 @@ impl Command {
             }
             Self::Digest | Self::Erase(_) => Spec::internal(ClusterVersion::V3),
             Self::Recovery(_) => Spec::internal(ClusterVersion::V4),
+            Self::Backfill => Spec::internal(ClusterVersion::V5),
         }
     }
 

@@ -131,6 +131,11 @@ impl Effects {
         self.effects.push(effect);
     }
 
+    /// Appends the effects of another list.
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.effects.extend(other.effects);
+    }
+
     /// The effects so far.
     pub(crate) fn as_slice(&self) -> &[Effect] {
         &self.effects

@@ -1,7 +1,8 @@
 //! User erasure: the commands of its jobs, and their steps on the shards that hold user data.
 //!
 //! The meta shard stores the jobs, and its leader sends [`Step`]s to the other shards. Each step is bounded and idempotent. A shard
-//! keeps only a tombstone under the user's number. The declarations in `keys/tables.rs` select the tables that it scans.
+//! keeps only a tombstone under the user's number. The declarations in `keys/tables.rs` select the tables that it scrubs. It finds
+//! their records by the user index (`user_index.rs`), or by a full scan while that is incomplete, as below cluster version 5.
 //!
 //! | data | keyed by | removed by |
 //! |---|---|---|
@@ -33,13 +34,16 @@ pub use crate::tombstone::is_erased;
 use crate::batch::Batch;
 use crate::effect::Effects;
 use crate::limits::Bounds;
+use crate::message::erase::Scrub;
+use crate::message::reaction;
 use crate::outbox::query;
 use crate::outcome::{EarlyExit, Outcome};
 use crate::record::{ErasedRecord, read};
 use crate::reply::Reply;
 use crate::tombstone::TombstonedSubject;
+use crate::user_index::walk::{self, Visitor};
 use crate::view::View;
-use crate::{codec, devices, keys, management, message, session};
+use crate::{backfill, codec, devices, keys, management, session};
 
 /// Applies a step to a shard of `plane`.
 pub(crate) fn apply(
@@ -70,16 +74,20 @@ pub(crate) fn apply(
         (Task::Leave, Plane::Management) => management::erase::leave(batch, &subjects, step.proposed_ms)?,
         (Task::Release, Plane::Management) => management::erase::release(batch, &subjects)?,
         (Task::Release, Plane::Session) => session::erase::release(batch, &subjects)?,
-        (Task::Scrub, Plane::Management) => management::erase::scrub(batch, &subjects, cursor)?,
-        (Task::Scrub, Plane::Session) => session::erase::scrub(batch, &subjects, cursor)?,
+        (Task::Scrub, Plane::Management) => scrub(batch, plane, &subjects, cursor, &|batch, key, value| {
+            management::erase::scrub(batch, &subjects, key, value)
+        })?,
+        (Task::Scrub, Plane::Session) => scrub(batch, plane, &subjects, cursor, &|batch, key, value| {
+            session::erase::scrub(batch, &subjects, key, value)
+        })?,
         (Task::Scrub, Plane::Message) => {
-            let scrub = message::erase::Scrub {
+            let scrub = Scrub {
                 subjects: &subjects,
                 index,
                 bounds,
                 now_ms: step.proposed_ms,
             };
-            scrub.step(batch, cursor)?
+            scrub_messages(batch, &scrub, cursor)?
         }
         (task, plane) => {
             let text = format!("a shard of plane {plane:?} has no erasure task {task:?}");
@@ -87,6 +95,45 @@ pub(crate) fn apply(
         }
     };
     Ok(Reply::Erased { next })
+}
+
+/// Whether a step at `cursor` is part of a full scan, which precedes the walk over an incomplete index. The walk is still needed then,
+/// to remove the names from the index. If the backfill ends meanwhile, the walk takes over from its own start.
+fn needs_scan(batch: &Batch<'_>, cursor: &[u8]) -> Outcome<bool> {
+    Ok(!batch.level().indexes_users() || !walk::has_begun(cursor) && !backfill::is_done(batch)?)
+}
+
+/// One step of [`Task::Scrub`] on a management or session shard. Returns the next cursor, or `None` at the end.
+fn scrub(
+    batch: &mut Batch<'_>,
+    plane: Plane,
+    subjects: &[TombstonedSubject<'_>],
+    cursor: &[u8],
+    visit: &Visitor<'_>,
+) -> Outcome<Option<Bytes>> {
+    if needs_scan(batch, cursor)? {
+        let next = batch.visit_tables(&keys::scrubbed_tables(plane), cursor, visit)?;
+        if next.is_some() || !batch.level().indexes_users() {
+            return Ok(next);
+        }
+    }
+    walk::step(batch, subjects, cursor, visit)
+}
+
+/// The same on a message shard, which also has reactions and files.
+fn scrub_messages(batch: &mut Batch<'_>, scrub: &Scrub<'_>, cursor: &[u8]) -> Outcome<Option<Bytes>> {
+    if needs_scan(batch, cursor)? {
+        let next = scrub.scan(batch, cursor)?;
+        if next.is_some() || !batch.level().indexes_users() {
+            return Ok(next);
+        }
+    }
+    let visit: &Visitor<'_> = &|batch, key, value| scrub.record(batch, key, value);
+    Ok(match walk::step(batch, scrub.subjects, cursor, visit)? {
+        // Reactions have an index of their own, which shrinks with each step.
+        None => reaction::erase(batch, scrub.subjects, scrub.index)?.map(|_| Bytes::from_static(walk::END)),
+        next => next,
+    })
 }
 
 /// A user's tombstone, which is written if it is missing.

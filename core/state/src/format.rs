@@ -82,7 +82,7 @@ records! {
     RosterRecord: V3 1;
     AudienceRecord: V3 1;
     JournalRecord: V3 1;
-    RetainedRecord: V1 1;
+    RetainedRecord: V1 1, V5 2;
     TailRecord: V1 4, V2 5, V5 6;
     EntryRecord: V1 5, V3 6, V4 7;
     ChangeStateRecord: V1 1, V2 2, V3 3, V4 4, V5 5;
@@ -172,6 +172,8 @@ records! {
     SuspensionRecord: V5 1;
     SuspensionChangeRecord: V5 1;
     SuspensionCursorRecord: V5 1;
+    UserBlockRecord: V5 1;
+    IndexBackfillRecord: V5 1;
 }
 
 #[cfg(test)]

@@ -38,11 +38,12 @@ pub use crate::compat::keys::*;
 pub use derived::*;
 pub use parsers::*;
 pub use ranges::*;
-pub(crate) use references::{AppSource, references};
-pub use schema::{of_channel, of_group};
+pub(crate) use references::{AppSource, UserRef, references};
 pub(crate) use schema::{
-    of_group_since_v2, of_session_user, owner_name, owner_number, scrubbed_tables, tables_with_user_names,
+    is_indexed_by_user, of_group_since_v2, of_session_user, owner_name, owner_number, scrubbed_tables,
+    tables_with_user_names,
 };
+pub use schema::{of_channel, of_group};
 pub use tables::*;
 
 /// The key of a record. The keys that a plain message writes fit inline, so comparing them needs no pointer chasing.

@@ -6,6 +6,7 @@
 //! access to disks, Raft, sockets or clocks.
 
 mod apply;
+mod backfill;
 mod batch;
 mod cluster_version;
 pub mod codec;
@@ -41,6 +42,7 @@ mod suspension_cursor;
 #[doc(hidden)]
 pub mod testing;
 mod tombstone;
+mod user_index;
 pub mod view;
 
 pub use apply::apply;

@@ -253,6 +253,16 @@ pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 /// The number of rewrites, message deletions and kicks after which an erasure step ends. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 
+/// The number of index records of emptied blocks that a command may remove from a log, besides one per reference that it removes there
+/// itself. That keeps pace with any log, and clears a block at once unless it has had more users than this.
+pub(crate) const FORMER_USERS_REMOVED_MIN: usize = 2_000;
+
+/// The number of records read and written after which a step of the index backfill ends: a few milliseconds.
+pub const INDEX_BACKFILL_RECORDS_MAX: usize = 2_000;
+
+/// The number of bytes read after which such a step ends.
+pub(crate) const INDEX_BACKFILL_BYTES_MAX: usize = 1024 * 1024;
+
 /// The maximum number of a group's bans that members have imposed on non-members: about 1 MB. No rate limit applies to bans, so nothing
 /// else bounds them. Bans of members and the app's bans do not count.
 pub(crate) const NON_MEMBER_BANS_MAX: u32 = 10_000;

@@ -103,9 +103,9 @@ pub use membership::{ListDetails, departed, list_details, member_since, membersh
 pub use mentions::{MentionPageQuery, inbox_mentions, mentions};
 pub use message::{
     ChannelHead, ExtensionsPage, SentEntry, changes, channel, channel_head, check_channel_read,
-    check_group_read, compact_page, extensions, find_by_idempotency_key, is_hidden_from, message_options,
-    messages, needs_clock_update, page, page_range, read_range, retention_due, signal, signal_by_grant,
-    targeted_readers, versions,
+    check_group_read, compact_page, due_channels, extensions, find_by_idempotency_key, is_hidden_from,
+    message_options, messages, needs_clock_update, page, page_range, read_range, retention_due, signal,
+    signal_by_grant, targeted_readers, versions,
 };
 pub use missed::{MissedBudget, missed};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
@@ -131,6 +131,12 @@ pub use unread::{has_changed, unread};
 /// The shard's cluster version.
 pub fn cluster_version(view: &dyn View) -> Result<ClusterVersion, ApplyError> {
     crate::cluster_version::read(view)
+}
+
+/// Whether a `Backfill` command would find work.
+#[doc(hidden)]
+pub fn has_pending_backfill(view: &dyn View) -> Result<bool, ApplyError> {
+    Ok(cluster_version(view)?.indexes_users() && !crate::backfill::is_done(view)?)
 }
 
 /// Whether a `Purge` command would find work: queued deletions, or an unfinished backfill after the upgrade to cluster version 2.

@@ -42,13 +42,13 @@ pub use crate::compat::rebuild::*;
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::incarnation::{ClockError, HighWater, Incarnation};
-use crate::keys;
 use crate::outbox::Delivery;
 use crate::record::{
     ChannelCounterRecord, ClusterKeyRecord, ClusterVersionRecord, FencesRecord, GenerationRecord,
     GroupRecord, GroupTombstone, InboxRecord, LeaseHeadRecord, LogRecord, MapRecord, NumberPoolRecord,
     OutboxRecord, OutgoingRecord, PlacementRecord, Record as _, TailRecord, UnclaimedFilesRecord,
 };
+use crate::{keys, user_index};
 
 /// The number of incarnation ticks that [`RecoveryScan::rebuild`] skips, since it has no clock from which to derive the incarnation.
 const CLOCKLESS_TICKS: u64 = 4_096;
@@ -103,6 +103,22 @@ fn is_added_later(map: &ClusterMap, shard: ShardId) -> bool {
 /// Advances a map version or generation. The step shrinks as it nears [`MAP_VERSIONS`], so that repeated recoveries do not exhaust them.
 fn skip_ahead(number: u64) -> u64 {
     number + (MAP_VERSIONS.saturating_sub(number) / 16).min(MAP_STEP_MAX)
+}
+
+/// Removes a record from the user index if the effects delete it. No rewrite changes the users of a record, and entries are deleted only
+/// with their whole log and its part of the index.
+fn unindex_deleted(key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
+    let table = keys::table(key);
+    let is_deletion =
+        |effect: &Effect| matches!(effect, Effect::Delete { key: deleted } if deleted[..] == *key);
+    if effects.level().indexes_users()
+        && keys::is_indexed_by_user(table)
+        && table != keys::ENTRY
+        && effects.as_slice().iter().any(is_deletion)
+    {
+        user_index::update_record(key, Some(value), None, effects)?;
+    }
+    Ok(())
 }
 
 /// The result of the first pass: the parts of the surviving state that must be consistent across shards.
@@ -482,6 +498,7 @@ impl Rebuild {
             }
             _ => self.channels.rewrite(key, value, out)?,
         }
+        unindex_deleted(key, value, out)?;
         Ok(effects.into_changes())
     }
 

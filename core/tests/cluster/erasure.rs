@@ -1,15 +1,18 @@
-//! User erasure on core nodes: the version gate, a change of the coordinator, and requests under the old number.
+//! User erasure on core nodes: the version gate, a change of the coordinator, the backfill of its index, and requests under the old number.
 
+use futures_util::{StreamExt as _, stream};
 use throng_protocol::cluster::{
-    ChannelPrefsChange, ErasurePhase, ErasureRequest, PeerId, Refusal, Request, UserRequest,
+    Anchor, ChannelPrefsChange, Direction, ErasurePhase, ErasureRequest, PeerId, Refusal, Request,
+    UserRequest, erased_user,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::UserNumber;
+use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::META_SHARD;
 use throng_protocol::rpc;
+use throng_state::limits::INDEX_BACKFILL_RECORDS_MAX;
 
-use crate::support::{TestCluster, TestPeer, app, join, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, join, page, until_async, user};
 
 pub fn erase(name: &str, number: UserNumber) -> Request {
     Request::Erasure(ErasureRequest::Begin {
@@ -70,4 +73,37 @@ async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
         name: None,
     };
     assert_eq!(edge.ask(&pin.into()).await, Err(Code::Forbidden));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_history_from_before_level_5_is_indexed_in_the_background() {
+    const HISTORY: u64 = 3 * INDEX_BACKFILL_RECORDS_MAX as u64;
+    let cluster = TestCluster::start_at(ClusterVersion::V4).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let (_, hall, grant) = edge.town().await;
+    let sent = stream::iter(1..=HISTORY).map(|id| edge.append(&hall, &grant, id, "text"));
+    assert!(sent.buffer_unordered(64).all(async |sent| sent.is_ok()).await);
+    let zoe = edge.join("zoe").await;
+    let grant = edge.grant("town", "zoe", zoe).await.unwrap();
+    edge.append(&hall, &grant, 1, "bye").await.unwrap();
+    cluster.finish_upgrade().await;
+    let total = async |name| cluster.metric_sum(name).await;
+    // Raising the version takes the first of four steps.
+    until_async("the backfill ends", async || {
+        total("throng_core_purges_total").await >= 3
+    })
+    .await;
+
+    let before = total("throng_core_records_read_total").await;
+    admin.ask(&erase("zoe", zoe)).await.unwrap();
+    until_erased(&admin, "zoe").await;
+    let read = total("throng_core_records_read_total").await - before;
+    assert!(read < HISTORY, "{read} records were read");
+    let last = edge
+        .page(&page(&hall, Anchor::Seq(Seq(HISTORY)), Direction::After, 1, None))
+        .await;
+    assert_eq!(
+        (&last.entries[0].sender, &last.entries[0].body[..]),
+        (&erased_user(), &[][..])
+    );
 }

@@ -177,6 +177,10 @@ gates! {
     follows_threads: V5;
     /// Whether an edit can make a silent message notify.
     announces_edits: V5;
+    /// Whether shards index their records by user, for erasures.
+    indexes_users: V5;
+    /// Whether channels are queued by the time of their next retention pass.
+    schedules_retention: V5;
 }
 
 impl fmt::Display for ClusterVersion {

@@ -17,7 +17,7 @@ pub enum Task {
     Flush,
     /// Removes the records that are keyed by the name: per-user state on a session shard, the directory entry on a management shard.
     Release,
-    /// Scans the shard for remaining references to the users.
+    /// Removes or anonymizes the remaining references to the users.
     Scrub,
 }
 

@@ -180,3 +180,18 @@ pub fn queued_report(app: &AppId, group: Option<&GroupId>, position: QueuePositi
         None => app_report(app, position),
     }
 }
+
+/// The key of [`user_block`] that a key of [`former_user`] leads to; `None` for any other key.
+pub(crate) fn user_block_of_former(key: &[u8]) -> Option<Key> {
+    let (position, user) = key.strip_prefix(&[FORMER_USER])?.split_at_checked(16)?;
+    Some(key!(USER_BLOCK, user, position))
+}
+
+/// The keys of a channel's timers. Clock 0 is the leader's, and 1 the shard clock.
+pub(crate) fn retention_timers(
+    channel: ChannelNumber,
+    timers: &crate::record::RetainedRecord,
+) -> impl Iterator<Item = Key> + use<> {
+    let clocks = [(0, timers.due_ms), (1, timers.tombstones_due_ms)].into_iter();
+    clocks.filter_map(move |(clock, due_ms)| Some(retention_timer(clock, due_ms?, channel)))
+}

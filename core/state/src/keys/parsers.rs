@@ -169,3 +169,8 @@ pub(crate) fn queue_position(key: &[u8]) -> Option<QueuePosition> {
     let (ts, channel, seq) = Parse::parse(&mut &key.last_chunk::<24>()?[..])?;
     Some(QueuePosition { ts, channel, seq })
 }
+
+/// The channel and block of a key of [`user_block`]; `None` for any other key.
+pub(crate) fn user_block_position(key: &[u8]) -> Option<(ChannelNumber, Block)> {
+    Parse::parse(&mut &key.strip_prefix(&[USER_BLOCK])?.last_chunk::<16>()?[..])
+}

@@ -97,6 +97,17 @@ impl<T: Part + ?Sized> Part for &T {
     }
 }
 
+impl Part for UserRef {
+    fn append_to(&self, key: &mut Key) {
+        let (tag, value): (u8, &[u8]) = match self {
+            Self::Number(number) => (0, &number.0.to_be_bytes()),
+            Self::Name(hash) => (1, hash),
+        };
+        key.push(tag);
+        value.append_to(key);
+    }
+}
+
 impl Part for Target {
     fn append_to(&self, key: &mut Key) {
         let (tag, value): (u8, &dyn Part) = match self {

@@ -543,3 +543,21 @@ pub(crate) fn suspensions_after(app: &AppId, after: UserNumber) -> Range {
 pub(crate) fn suspension_changes_after(position: Ts) -> Range {
     table_after(SUSPENSION_CHANGE, &suspension_change(position))
 }
+
+/// A user's keys in both user indexes. Each range begins with the prefix of its keys.
+pub(crate) fn indexed_under(user: &UserRef) -> [Range; 2] {
+    [USER_BLOCK, USER_RECORD].map(|table| prefixed(&key!(table, user)))
+}
+
+/// The former users of a channel's blocks before one.
+pub(crate) fn former_users_before(channel: ChannelNumber, block: Block) -> Range {
+    range(&key!(FORMER_USER, channel), &key!(FORMER_USER, channel, block))
+}
+
+/// The [`retention_timers`] that have expired, given the times of both clocks.
+pub(crate) fn expired_retention_timers(now_ms: [u64; 2]) -> [Range; 2] {
+    [0_u8, 1].map(|clock| {
+        let end = now_ms[usize::from(clock)].saturating_add(1);
+        range(&key!(RETENTION_TIMER, clock), &key!(RETENTION_TIMER, clock, end))
+    })
+}

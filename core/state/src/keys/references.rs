@@ -1,5 +1,6 @@
 //! Reads the references to users from a record, for erasure and both recoveries. A table's declaration names its reader.
 
+use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::ERASED_NAME;
 use throng_protocol::cluster::sanctions::Attribution;
 
@@ -23,6 +24,21 @@ pub struct References {
     pub(crate) app: AppSource,
     /// Each has a name, a number or both. Anonymized references are left out.
     pub(crate) users: Vec<(Option<UserId>, Option<UserNumber>)>,
+}
+
+/// A user in the keys of the user index: by number, or by name where a record has none, as in a mention.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum UserRef {
+    Number(UserNumber),
+    /// 128 bits of the name's SHA-256. The index outlives a deleted mention, and must not keep its text.
+    Name([u8; 16]),
+}
+
+impl UserRef {
+    pub(crate) fn name(name: &UserId) -> Self {
+        let digest = Sha256::digest(name.as_str());
+        Self::Name(std::array::from_fn(|index| digest[index]))
+    }
 }
 
 /// Where to find the app of a record's users.

@@ -43,7 +43,7 @@ pub enum Owner {
 /// How a deletion or an erasure reaches the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cleanup {
-    /// The declaration suffices: it adds the table to the owner's purge, or to the erasure's scrub.
+    /// The declaration suffices: it adds the table to the owner's purge, or to the erasure's scrub and the user index.
     Scan,
     /// Code for this table removes them: in the deleting command, with the record that they index, or in a background task.
     Explicit,
@@ -164,6 +164,22 @@ pub(crate) fn scrubbed_tables(plane: Plane) -> Vec<u8> {
     tags(&|table| table.planes.contains(&plane) && table.users.cleanup() == Some(Cleanup::Scan))
 }
 
+/// Whether the user index covers a table: those that an erasure scrubs, and the files, which it may delete. Every write checks this.
+pub(crate) fn is_indexed_by_user(tag: u8) -> bool {
+    static INDEXED: [bool; 256] = {
+        let mut indexed = [false; 256];
+        let mut index = 0;
+        while index < TABLES.len() {
+            let table = &TABLES[index];
+            indexed[table.tag as usize] =
+                table.tag == FILE || matches!(table.users.cleanup(), Some(Cleanup::Scan));
+            index += 1;
+        }
+        indexed
+    };
+    INDEXED[usize::from(tag)]
+}
+
 /// The tables of all planes from which a shard recovery takes the names of users.
 pub(crate) fn tables_with_user_names() -> Vec<u8> {
     tags(&|table| matches!(table.users, Users::Names(..)) || matches!(table.owner, Owner::UserName(_)))
@@ -210,5 +226,10 @@ mod tests {
         assert_eq!(scrubbed(Plane::Management), b"\x26\x2b\x2e\x35\xb0\xc8");
         assert_eq!(scrubbed(Plane::Message), b"\x42\x45\x4c\x4e\xb0\xd0");
         assert_eq!(scrubbed(Plane::Session), b"\x81");
+    }
+
+    #[test]
+    fn the_cursors_of_a_full_scan_precede_those_of_the_user_index() {
+        assert!(!(USER_BLOCK..=u8::MAX).any(is_indexed_by_user));
     }
 }

@@ -10,6 +10,8 @@ use crate::record;
 const TOMBSTONE: Cleanup = Retained("it records the deletion");
 const RESTORABLE: Cleanup = Retained("a deleted app can be restored with its data");
 const NUMBER_ONLY: Cleanup = Retained("a number identifies nobody once its name is erased");
+const INDEXED_NUMBER: Cleanup =
+    Retained("an erasure removes the names; the numbers find the messages if it is extended to them");
 
 tables! {
     /// The cluster map.
@@ -170,6 +172,12 @@ tables! {
     /// The notification defaults of a group and its channels.
     GROUP_DEFAULTS = 0x3b: pub fn group_defaults(app: &AppId, group: &GroupId) -> GroupDefaultsRecord,
         on Management, since V3, owner Group(Explicit), users Nobody;
+    /// A timer of retention; see [`retention_timers`]. It sorts before [`retained`], from which an offline recovery writes it again.
+    RETENTION_TIMER = 0x3c: pub(super) fn retention_timer(clock: u8, due_ms: u64, channel: ChannelNumber) -> IndexRecord,
+        on Message, since V5, owner Channel(Explicit), users Nobody;
+    /// A user to whom an entry of a block no longer refers. It sorts before the entries, so a purge removes it after them.
+    FORMER_USER = 0x3d: pub(crate) fn former_user(channel: ChannelNumber, block: Block, user: &UserRef) -> IndexRecord,
+        on Message, since V5, owner Channel(Scan), users Secondary(INDEXED_NUMBER);
     /// A channel whose log is on this shard.
     LOG = 0x40: pub fn log(channel: ChannelNumber) -> LogRecord,
         on Message, since V1, owner Channel(Explicit), users Nobody;
@@ -477,6 +485,16 @@ tables! {
     #[doc(hidden)]
     RECOVERY = 0xe1: pub fn recovery() -> RecoveryRecord,
         on Management | Message | Session, since V4, owner Shard, users Nobody;
+    /// The index of entries by user. Both indexes sort after all tables that an erasure scans, so their keys can continue its cursor.
+    USER_BLOCK = 0xe2: pub(crate) fn user_block(user: &UserRef, channel: ChannelNumber, block: Block) -> UserBlockRecord,
+        on Message, since V5, owner Channel(Explicit), users Secondary(INDEXED_NUMBER);
+    /// The index of all other records that an erasure visits.
+    USER_RECORD = 0xe3: pub(crate) fn user_record(user: &UserRef, key: &[u8]) -> IndexRecord,
+        on Management | Message | Session, since V5, owner User, users Secondary(Explicit);
+    /// The backfill progress of those indexes and of the retention timers.
+    #[doc(hidden)]
+    INDEX_BACKFILL = 0xe4: pub fn index_backfill() -> IndexBackfillRecord,
+        on Management | Message | Session, since V5, owner Shard, users Nobody;
     /// The shard's cluster version, if above 1.
     CLUSTER_VERSION = 0xf0: pub fn cluster_version() -> ClusterVersionRecord,
         on Meta | Management | Message | Session, since V2, owner Shard, users Nobody;

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use throng_protocol::cluster::{GroupKind, erased_user};
 use throng_protocol::ids::{GroupId, GroupRef, UserNumber};
 use throng_protocol::model::FenceKind;
-use throng_protocol::placement::Plane;
 
 use super::fence::{RightsChange, Target};
 use super::{ban, membership, profile, roster};
@@ -106,36 +105,31 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[TombstonedSubject<'_>])
     Ok(None)
 }
 
-/// Removes the users' blocks, mutes, kicks, bans and access list entries, also in groups that they had left, and their names in events.
+/// Removes a record if it is one of the users' blocks, mutes, kicks, bans or access list entries, also in a group that they had left.
+/// Anonymizes an event.
 pub(crate) fn scrub(
     batch: &mut Batch<'_>,
     subjects: &[TombstonedSubject<'_>],
-    cursor: &[u8],
-) -> Outcome<Option<Bytes>> {
-    batch.visit_tables(
-        &keys::scrubbed_tables(Plane::Management),
-        cursor,
-        |batch, key, value| {
-            if keys::table(key) == keys::EVENT {
-                return event_log::scrub(key, value, subjects)?
-                    .map_or(Ok(()), |record| batch.put(key, &record));
-            }
-            if !keys::references(key, value)?
-                .numbers()
-                .any(|number| contains_user(subjects, number))
-            {
-                Ok(())
-            } else if matches!(keys::table(key), keys::BAN | keys::LEDGER)
-                && !keys::last_number(key).is_some_and(|number| contains_user(subjects, UserNumber(number)))
-            {
-                anonymize_sanction(batch, key, value, subjects)
-            } else if keys::table(key) == keys::BAN {
-                batch.run(|view, effects| ban::remove(view, key, effects))
-            } else {
-                batch.delete(key)
-            }
-        },
-    )
+    key: &[u8],
+    value: &[u8],
+) -> Outcome<()> {
+    if keys::table(key) == keys::EVENT {
+        return event_log::scrub(key, value, subjects)?.map_or(Ok(()), |record| batch.put(key, &record));
+    }
+    if !keys::references(key, value)?
+        .numbers()
+        .any(|number| contains_user(subjects, number))
+    {
+        Ok(())
+    } else if matches!(keys::table(key), keys::BAN | keys::LEDGER)
+        && !keys::last_number(key).is_some_and(|number| contains_user(subjects, UserNumber(number)))
+    {
+        anonymize_sanction(batch, key, value, subjects)
+    } else if keys::table(key) == keys::BAN {
+        batch.run(|view, effects| ban::remove(view, key, effects))
+    } else {
+        batch.delete(key)
+    }
 }
 
 /// Replaces the name in a ban or a mute that an erased user has imposed. The sanction stays.

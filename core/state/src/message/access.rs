@@ -196,6 +196,7 @@ fn delete(
     effects.delete(tail_key);
     // Retention passes fail on a `RetainedRecord` whose channel does not exist.
     effects.delete(keys::retained(channel));
+    super::retention::timers::clear(cx.view, channel, effects)?;
     if cx.view.get(&keys::rewritten(channel))?.is_some() {
         effects.delete(keys::rewritten(channel));
     }

@@ -11,6 +11,7 @@ use throng_protocol::model::{ClusterVersion, EntryKind, GrantClaims, Permissions
 use super::ApplyContext;
 use super::access;
 use super::dedupe::{self, Hashes, KeyLookup};
+use super::retention::timers;
 use super::rights::{self, GrantCheck};
 use super::shard_clock::KeyTime;
 use super::unread;
@@ -23,6 +24,7 @@ use crate::record::{
     EntryRecord, IdempotencyRecord, JournalRecord, LogRecord, TailRecord, read, read_present,
 };
 use crate::reply::Reply;
+use crate::user_index;
 use crate::view::View;
 
 /// The fields of a message or change that admission depends on.
@@ -281,7 +283,8 @@ impl NextEntry {
         if self.log.capped {
             JournalRecord::from_entry(self.tail.head, &entry).write(cx.view, cx.index, channel, effects)?;
         }
-        self.tail.append(channel, entry, record.lived_ms, effects);
+        self.tail
+            .append(cx.view, &self.log, entry, record.lived_ms, effects)?;
         debug_assert_eq!(self.tail.head, seq, "the idempotency record names the new entry");
         Ok(seq)
     }
@@ -302,11 +305,13 @@ impl TailRecord {
     /// Appends an entry, whose timestamp is already set. `clock_ms` is the shard clock of its idempotency record, or 0 without one.
     pub(super) fn append(
         &mut self,
-        channel: ChannelNumber,
+        view: &dyn View,
+        log: &LogRecord,
         mut entry: EntryRecord,
         clock_ms: u64,
         effects: &mut Effects,
-    ) {
+    ) -> Result<(), ApplyError> {
+        let channel = log.info.number;
         let seq = self.head.next();
         debug_assert!(
             entry.ts >= self.last_ts || injected_bug!("ts_without_max"),
@@ -347,6 +352,10 @@ impl TailRecord {
         effects.put(keys::entry(channel, seq), &entry);
         effects.put(keys::tail(channel), self);
         effects.push(Effect::Advanced { channel, head: seq });
+        if effects.level().indexes_users() {
+            user_index::append(view, channel, seq, &entry, effects)?;
+        }
+        timers::after_append(view, log, self, &entry, effects)
     }
 }
 

@@ -1,4 +1,4 @@
-//! User erasure on a message shard: a scan that anonymizes entries, mentions and fences in place, and deletes messages on request.
+//! User erasure on a message shard: anonymizes entries, mentions and fences in place, and deletes messages on request.
 //!
 //! Names are replaced, never removed: a message without targets would be public. Entries keep the sender's number, on which unread
 //! counts depend. A message is deleted by an ordinary change of the app, so counts, quotes and clients follow as usual.
@@ -28,7 +28,7 @@ use crate::tombstone::{TombstonedSubject, contains_user};
 use crate::view::View;
 use crate::{event_log, keys};
 
-/// One step of the scan.
+/// One step of an erasure.
 pub(crate) struct Scrub<'a> {
     pub(crate) subjects: &'a [TombstonedSubject<'a>],
     /// The log index of the step.
@@ -39,56 +39,63 @@ pub(crate) struct Scrub<'a> {
 }
 
 impl Scrub<'_> {
-    /// Scans from `cursor` on. Returns the next cursor, or `None` at the end.
-    pub(crate) fn step(&self, batch: &mut Batch<'_>, cursor: &[u8]) -> Outcome<Option<Bytes>> {
-        let next = batch.visit_tables(
-            &keys::scrubbed_tables(Plane::Message),
-            cursor,
-            |batch, key, value| {
-                if let Some((channel, seq)) = keys::entry_position(key) {
-                    self.entry(batch, channel, seq, &EntryRecord::decode(key, value)?)
-                } else if keys::fence_version(key).is_some() {
-                    batch.run(|_, effects| self.fence(key, value, effects))
-                } else if let Some(index) = keys::mention_index(key) {
-                    batch.run(|_, effects| self.mention(key, value, index, effects))
-                } else if let Some((channel, user, root)) = keys::user_thread_of(key) {
-                    let state = UserThreadRecord::decode(key, value)?;
-                    batch.run(|view, effects| {
-                        self.thread_user(view, Thread { channel, root }, &user, &state, effects)
-                    })
-                } else if let Some(position) = keys::report_position(key) {
-                    let report = ReportRecord::decode(key, value)?;
-                    batch.run(|view, effects| {
-                        Ok(report::scrub(
-                            view,
-                            position,
-                            &report,
-                            self.subjects,
-                            self.now_ms,
-                            effects,
-                        )?)
-                    })
-                } else if keys::table(key) == keys::EVENT {
-                    let scrubbed = event_log::scrub(key, value, self.subjects)?;
-                    scrubbed.map_or(Ok(()), |record| batch.put(key, &record))
-                } else if keys::references(key, value)?
-                    .numbers()
-                    .any(|number| contains_user(self.subjects, number))
-                {
-                    // For example, an erased user's entry on a channel's access list.
-                    batch.delete(key)
-                } else {
-                    Ok(())
-                }
-            },
-        )?;
+    /// Continues the full scan from `cursor` on. Returns the next cursor, or `None` at the end.
+    pub(crate) fn scan(&self, batch: &mut Batch<'_>, cursor: &[u8]) -> Outcome<Option<Bytes>> {
+        let tables = keys::scrubbed_tables(Plane::Message);
+        let next = batch.visit_tables(&tables, cursor, |batch, key, value| {
+            self.record(batch, key, value)
+        })?;
         if next.is_some() {
             return Ok(next);
         }
         // The index of reactions and then the files follow those tables, so a cursor within them skips those.
         match reaction::erase(batch, self.subjects, self.index)? {
-            None => files::erase(batch, self.subjects, cursor, self.now_ms),
+            None if self.subjects.iter().any(|item| item.subject.messages) => {
+                batch.visit_tables(&[keys::FILE], cursor, |batch, key, value| {
+                    self.record(batch, key, value)
+                })
+            }
             next => Ok(next),
+        }
+    }
+
+    /// Removes the users from one record.
+    pub(crate) fn record(&self, batch: &mut Batch<'_>, key: &[u8], value: &[u8]) -> Outcome<()> {
+        if let Some((channel, seq)) = keys::entry_position(key) {
+            self.entry(batch, channel, seq, &EntryRecord::decode(key, value)?)
+        } else if keys::fence_version(key).is_some() {
+            batch.run(|_, effects| self.fence(key, value, effects))
+        } else if let Some(index) = keys::mention_index(key) {
+            batch.run(|_, effects| self.mention(key, value, index, effects))
+        } else if let Some((channel, user, root)) = keys::user_thread_of(key) {
+            let state = UserThreadRecord::decode(key, value)?;
+            batch
+                .run(|view, effects| self.thread_user(view, Thread { channel, root }, &user, &state, effects))
+        } else if let Some(position) = keys::report_position(key) {
+            let report = ReportRecord::decode(key, value)?;
+            batch.run(|view, effects| {
+                Ok(report::scrub(
+                    view,
+                    position,
+                    &report,
+                    self.subjects,
+                    self.now_ms,
+                    effects,
+                )?)
+            })
+        } else if keys::table(key) == keys::FILE {
+            files::erase(batch, self.subjects, key, value, self.now_ms)
+        } else if keys::table(key) == keys::EVENT {
+            let scrubbed = event_log::scrub(key, value, self.subjects)?;
+            scrubbed.map_or(Ok(()), |record| batch.put(key, &record))
+        } else if keys::references(key, value)?
+            .numbers()
+            .any(|number| contains_user(self.subjects, number))
+        {
+            // For example, an erased user's entry on a channel's access list.
+            batch.delete(key)
+        } else {
+            Ok(())
         }
     }
 

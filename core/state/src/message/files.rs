@@ -285,30 +285,29 @@ pub(crate) fn discard(key: &[u8], value: &[u8], ms: u64, effects: &mut Effects) 
     Ok(())
 }
 
-/// Queues the remaining files of the users who are erased with their messages: unbound ones, and those of deleted channels. Indexes all
-/// their queued files for [`pending_erasures`]. Returns the next cursor, or `None` at the end.
+/// Queues a file if its uploader is erased with the messages: an unbound one, or one of a deleted channel. Indexes it for
+/// [`pending_erasures`], also if it was queued before.
 pub(super) fn erase(
     batch: &mut Batch<'_>,
     subjects: &[TombstonedSubject<'_>],
-    cursor: &[u8],
+    key: &[u8],
+    value: &[u8],
     now_ms: u64,
-) -> Outcome<Option<Bytes>> {
-    let subjects = subjects.iter().filter(|item| item.subject.messages);
-    let users: Vec<UserNumber> = subjects.map(|item| item.subject.number).collect();
-    if users.is_empty() {
-        return Ok(None);
+) -> Outcome<()> {
+    let is_erased = |file: &FileKey| {
+        subjects
+            .iter()
+            .any(|item| item.subject.messages && item.subject.number == file.user)
+    };
+    if let Some(file) = keys::file_of(key).filter(is_erased)
+        && FileRecord::decode(key, value)?.state < FileState::Deleted
+    {
+        batch.run(|_, effects| {
+            effects.put(keys::erased_file(file), &IndexRecord {});
+            Ok(discard(key, value, now_ms, effects)?)
+        })?;
     }
-    batch.visit_tables(&[keys::FILE], cursor, |batch, key, value| {
-        if let Some(file) = keys::file_of(key).filter(|file| users.contains(&file.user))
-            && FileRecord::decode(key, value)?.state < FileState::Deleted
-        {
-            batch.run(|_, effects| {
-                effects.put(keys::erased_file(file), &IndexRecord {});
-                Ok(discard(key, value, now_ms, effects)?)
-            })?;
-        }
-        Ok(())
-    })
+    Ok(())
 }
 
 /// Indexes the files of a message that an erasure deletes for [`pending_erasures`], if it was imported. [`erase`] finds only the user's

@@ -135,8 +135,7 @@ impl ImportItem<'_> {
         if self.log.capped {
             JournalRecord::from_entry(tail.head, &entry).write(view, self.index, channel, effects)?;
         }
-        tail.append(channel, entry, 0, effects);
-        Ok(())
+        Ok(tail.append(view, self.log, entry, 0, effects)?)
     }
 
     /// The tail for the next append. The expiry cursor stays at the head, or else later appends would have to walk all imported entries.

@@ -254,7 +254,7 @@ pub(super) fn append_to(
     if log.capped {
         JournalRecord::from_entry(tail.head, &entry).write(view, index, channel, effects)?;
     }
-    tail.append(channel, entry, 0, effects);
+    tail.append(view, log, entry, 0, effects)?;
     change_state.version = tail.head;
     let mut annotations = *change_state.annotations.take().unwrap_or_default();
     let counts = live.counts.iter().map(|item| (item.reaction.clone(), item.count));

@@ -5,13 +5,13 @@ use throng_protocol::ids::GroupRef;
 use super::{ApplyContext, fence, files, mention, reaction, report, unquote, unread_backfill};
 use crate::effect::Effects;
 use crate::error::ApplyError;
-use crate::keys;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX};
 use crate::outcome::Outcome;
 use crate::purge::{first, store_remaining};
 use crate::record::{ClockRecord, EntryRecord, FenceRecord, PendingPurge, Record, read};
 use crate::reply::Reply;
 use crate::view::View;
+use crate::{keys, user_index};
 
 /// One purge step of a message shard, within a [`Budget`]. With an empty queue, it backfills the unread index.
 pub(crate) fn purge(cx: &ApplyContext<'_>, effects: &mut Effects) -> Outcome {
@@ -99,6 +99,7 @@ fn remove_of_log(
             removed_quotes.add(&key, &value)?;
             report::dequeue(&key, &value, effects)?;
             reaction::unindex(&key, effects);
+            user_index::unindex(&key, effects);
             effects.delete(key);
         }
     }

@@ -292,7 +292,7 @@ impl QuoteNotice<'_> {
             if log.capped {
                 JournalRecord::from_entry(tail.head, &entry).write(cx.view, cx.index, channel, effects)?;
             }
-            tail.append(channel, entry, 0, effects);
+            tail.append(cx.view, &log, entry, 0, effects)?;
         }
         Ok(())
     }

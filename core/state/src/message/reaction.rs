@@ -194,7 +194,7 @@ pub(crate) fn unindex(key: &[u8], effects: &mut Effects) {
 }
 
 /// Removes the next reactions of erased users. Returns the key of the next one, or `None` if none is left.
-pub(super) fn erase(
+pub(crate) fn erase(
     batch: &mut Batch<'_>,
     subjects: &[TombstonedSubject<'_>],
     index: u64,

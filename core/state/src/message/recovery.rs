@@ -4,11 +4,12 @@ use throng_protocol::ids::GroupRef;
 use throng_protocol::model::Retention;
 use throng_protocol::placement::Slot;
 
+use super::retention::timers;
 use super::{ApplyContext, fence, journal, open};
 use crate::effect::{Effect, Effects, ListChange};
 use crate::error::ApplyError;
 use crate::record::delivery::Resync;
-use crate::record::{EntryStamp, JournalRecord, LogRecord, RetainedRecord, TailRecord, read, read_present};
+use crate::record::{EntryStamp, JournalRecord, LogRecord, TailRecord, read, read_present};
 use crate::view::View;
 use crate::{keys, resync};
 
@@ -50,8 +51,10 @@ fn restore(cx: &ApplyContext<'_>, mut log: LogRecord, effects: &mut Effects) -> 
     tail.changed = cx.index;
     effects.put(keys::log(channel), &log);
     effects.put(keys::tail(channel), &tail);
-    if log.retention != Retention::FOREVER {
-        effects.put(keys::retained(channel), &RetainedRecord {});
+    // A channel that no longer has a policy may have had no timer, and its mark must still be removed.
+    let was_retained = cx.level.schedules_retention() && cx.view.get(&keys::retained(channel))?.is_some();
+    if log.retention != Retention::FOREVER || was_retained {
+        timers::wake(cx.view, channel, effects)?;
     }
     effects.list_changed(&log.info.app, &log.info.group, ListChange::ForAll);
     let head = tail.head;

@@ -10,6 +10,8 @@
 //! retention. An entry with a valid idempotency record therefore leaves a tombstone below the oldest
 //! entry, with sender, key and time but no content. Expiry removes both together ([`dedupe::expire`]).
 
+pub(crate) mod timers;
+
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -25,6 +27,7 @@ use super::{
     dedupe, files, follow, mention, publication, report, thread, thread_mentions, unquote, unread_mentions,
     versions,
 };
+use crate::batch::Batch;
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::limits::{
@@ -56,7 +59,7 @@ pub(super) fn set(
         log.retention = retention;
         effects.put(key, &log);
         // Write this record even for `FOREVER`: tombstones may be left, and a retention pass deletes the record after the last one.
-        effects.put(keys::retained(channel), &RetainedRecord {});
+        timers::wake(view, channel, effects)?;
     }
     Ok(())
 }
@@ -80,8 +83,14 @@ pub(super) fn run_pass(
         } else {
             rest
         };
-        if let Some(mut log) = Log::read(cx.view, channel, proposed_ms)? {
-            rest = rest.saturating_sub(log.trim(cx.index, max, &mut removed_quotes, effects)?);
+        let Some(mut log) = Log::read(cx.view, channel, proposed_ms)? else {
+            continue;
+        };
+        let mut batch = Batch::new(cx.view, effects);
+        let removed = batch.run(|_, effects| Ok(log.trim(cx.index, max, &mut removed_quotes, effects)?))?;
+        rest = rest.saturating_sub(removed);
+        if cx.level.schedules_retention() {
+            batch.run(|view, effects| Ok(timers::reset(view, channel, proposed_ms, effects)?))?;
         }
     }
     removed_quotes.send(cx.view, effects)?;
@@ -101,6 +110,7 @@ struct Log<'a> {
     channel: ChannelNumber,
     record: LogRecord,
     tail: TailRecord,
+    timers: RetainedRecord,
     /// The leader's time, by which age is measured. The log's time is unsuitable: a clock that was briefly ahead advances it permanently.
     leader_now: Ts,
     /// The later of the leader's time and the log's last timestamp.
@@ -111,9 +121,9 @@ struct Log<'a> {
 
 impl<'a> Log<'a> {
     fn read(view: &'a dyn View, channel: ChannelNumber, now_ms: u64) -> Result<Option<Self>, ApplyError> {
-        if read::<RetainedRecord>(view, &keys::retained(channel))?.is_none() {
+        let Some(timers) = read(view, &keys::retained(channel))? else {
             return Ok(None);
-        }
+        };
         let log: LogRecord = read_present(view, &keys::log(channel))?;
         let tail: TailRecord = read_present(view, &keys::tail(channel))?;
         let now = tail.last_ts.max(Ts::from_millis(now_ms));
@@ -121,6 +131,7 @@ impl<'a> Log<'a> {
             view,
             channel,
             record: log,
+            timers,
             leader_now: Ts::from_millis(now_ms),
             now,
             key_time: KeyTime::at(view, cluster_version::read(view)?, now_ms, now)?,
@@ -130,15 +141,6 @@ impl<'a> Log<'a> {
 
     fn has_tombstones(&self) -> bool {
         self.tail.expired.next() < self.tail.oldest
-    }
-
-    /// The current number and size of the retained entries.
-    fn totals(&self) -> RetainedTotals {
-        let entries = self.tail.head.next().0.saturating_sub(self.tail.oldest.0);
-        RetainedTotals {
-            entries: entries.saturating_sub(self.tail.news),
-            bytes: self.tail.bytes,
-        }
     }
 
     /// Whether the oldest of the `totals` entries, which has the timestamp `ts`, must be removed now.
@@ -165,7 +167,7 @@ impl<'a> Log<'a> {
             return Ok(false);
         }
         let oldest = EntryStamp::read(self.view, &keys::entry(self.channel, self.tail.oldest))?;
-        Ok(self.must_remove(oldest.ts, &self.totals()))
+        Ok(self.must_remove(oldest.ts, &RetainedTotals::of(&self.tail)))
     }
 
     /// Expires idempotency records and removes entries, at most `max` in total. Returns their number.
@@ -193,6 +195,7 @@ impl<'a> Log<'a> {
         );
         if self.record.retention == Retention::FOREVER && !self.has_tombstones() {
             effects.delete(keys::retained(self.channel));
+            timers::remove(self.channel, &self.timers, effects);
         }
         if self.tail.oldest != before.oldest {
             self.tail.changed = index;
@@ -228,7 +231,7 @@ impl<'a> Log<'a> {
     ) -> Result<u32, ApplyError> {
         let mut removable = Vec::new();
         let mut seq = self.tail.oldest;
-        let mut totals = self.totals();
+        let mut totals = RetainedTotals::of(&self.tail);
         let mut side_records = 0;
         while seq <= self.tail.head && removable.len() < max as usize {
             let entry: EntryRecord = read_present(self.view, &keys::entry(self.channel, seq))?;
@@ -379,6 +382,14 @@ struct RetainedTotals {
 }
 
 impl RetainedTotals {
+    fn of(tail: &TailRecord) -> Self {
+        let entries = tail.head.next().0.saturating_sub(tail.oldest.0);
+        Self {
+            entries: entries.saturating_sub(tail.news),
+            bytes: tail.bytes,
+        }
+    }
+
     fn subtract(&mut self, entry: &EntryRecord, is_exempt: bool) {
         self.entries = self.entries.saturating_sub(u64::from(!is_exempt));
         self.bytes = self.bytes.saturating_sub(entry.size());

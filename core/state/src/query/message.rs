@@ -1,5 +1,6 @@
 //! Queries of a message shard.
 
+use bytes::Bytes;
 use throng_protocol::block::{Block, BlockVersions};
 use throng_protocol::cluster::{EntryRange, Page, PageState};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, Ts, UserNumber};
@@ -7,7 +8,6 @@ use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_protocol::model::{ChannelInfo, EntryKind, GrantClaims, StoredOptions};
 
 use crate::error::ApplyError;
-use crate::keys;
 use crate::message::changes::{self, ChangesQuery};
 use crate::message::page::PageQuery;
 use crate::message::rights::{self, GrantCheck};
@@ -15,6 +15,7 @@ use crate::message::{access, dedupe, page as pages, retention, shard_clock, sign
 use crate::outcome::{Verdict, verdict};
 use crate::record::{ChangeStateRecord, EntryRecord, LogRecord, TailRecord, key_part, read, read_present};
 use crate::view::View;
+use crate::{backfill, keys};
 
 /// The bounds of a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -300,4 +301,24 @@ pub fn retention_due(
         last = Some(channel);
     }
     Ok((due, last))
+}
+
+/// The next channels for retention passes after a cursor, which is empty at first, and the next cursor; that is `None` at the end. It reads
+/// at most `limit` expired timers or, until their backfill is complete, examines as many channels like [`retention_due`].
+#[doc(hidden)]
+pub fn due_channels(
+    view: &dyn View,
+    cursor: &[u8],
+    now_ms: u64,
+    limit: usize,
+) -> Result<(Vec<ChannelNumber>, Option<Bytes>), ApplyError> {
+    if backfill::is_done(view)? {
+        return retention::timers::expired(view, cursor, now_ms, limit);
+    }
+    let after = keys::retained_channel(cursor).unwrap_or_default();
+    let (due, last) = retention_due(view, after, now_ms, limit)?;
+    Ok((
+        due,
+        last.map(|last| Bytes::copy_from_slice(&keys::retained(last))),
+    ))
 }

@@ -14,11 +14,12 @@ use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::message::open::empty_tail;
+use crate::message::retention::timers;
 use crate::message::{files, reaction, report};
 use crate::outbox::Delivery;
 use crate::record::{
-    AclEntryRecord, ChannelRecord, DeletedChannelsRecord, LogRecord, OutboxRecord, OutgoingRecord,
-    Record as _, RetainedRecord,
+    AclEntryRecord, ChannelRecord, DeletedChannelsRecord, IndexRecord, LogRecord, OutboxRecord,
+    OutgoingRecord, Record as _, key_part,
 };
 use crate::{keys, purge};
 
@@ -164,6 +165,17 @@ impl Channels {
             }
             // Written again from management's lists and members.
             keys::LOG_ACL_ENTRY | keys::ROSTER | keys::AUDIENCE | keys::JOURNAL => effects.delete(key),
+            // Policies may change, so every channel gets a retention pass.
+            keys::RETENTION_TIMER => effects.delete(key),
+            keys::RETAINED if effects.level().schedules_retention() => {
+                let channel = key_part(key, keys::retained_channel, "channel")?;
+                timers::store(channel, &timers::AT_ONCE, effects);
+            }
+            keys::USER_BLOCK => {
+                if keys::user_block_position(key).is_some_and(|(channel, _)| self.starts_again(channel)) {
+                    effects.delete(key);
+                }
+            }
             keys::DELETED_CHANNELS => {
                 let mut list = DeletedChannelsRecord::decode(key, value)?;
                 list.channels.retain(|channel| !self.exists(*channel));
@@ -192,11 +204,16 @@ impl Channels {
         Ok(())
     }
 
+    /// Whether a channel exists although its log was lost or deleted.
+    fn starts_again(&self, channel: ChannelNumber) -> bool {
+        self.exists(channel) && !self.has_log(channel)
+    }
+
     /// Finishes the purge of a deleted log that starts again. Otherwise the purge would remove its new entries.
     fn remove_leftover(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
         let number = key.get(1..).and_then(<[u8]>::first_chunk);
         let channel = number.map(|number| ChannelNumber(u64::from_be_bytes(*number)));
-        let Some(channel) = channel.filter(|channel| self.exists(*channel) && !self.has_log(*channel)) else {
+        let Some(channel) = channel.filter(|channel| self.starts_again(*channel)) else {
             return Ok(());
         };
         files::discard(key, value, 0, effects)?;
@@ -260,10 +277,17 @@ impl Rebuild {
             effects.put(keys::tail(number), &empty_tail(effects.level()));
         }
         if log.retention != Retention::FOREVER {
-            effects.put(keys::retained(number), &RetainedRecord {});
+            timers::store(number, &timers::AT_ONCE, effects);
         }
         for (user, since) in self.channels.acl_members(number) {
-            effects.put(keys::log_acl_entry(number, *user), &AclEntryRecord::of(*since));
+            let key = keys::log_acl_entry(number, *user);
+            effects.put(&key, &AclEntryRecord::of(*since));
+            if effects.level().indexes_users() {
+                effects.put(
+                    keys::user_record(&keys::UserRef::Number(*user), &key),
+                    &IndexRecord {},
+                );
+            }
         }
         effects.put(keys::log(number), log);
     }
@@ -296,6 +320,9 @@ impl Rebuild {
 fn delete_log(info: &ChannelInfo, index: u64, effects: &mut Effects) {
     for key in [keys::log, keys::tail, keys::retained, keys::rewritten] {
         effects.delete(key(info.number));
+    }
+    if effects.level().schedules_retention() {
+        timers::remove(info.number, &timers::AT_ONCE, effects);
     }
     purge::enqueue_log(info.number, &info.app, &info.group, effects);
     if effects.level().scrubs_channels() {

@@ -71,6 +71,22 @@ pub struct RewrittenRecord {
     pub index: u64,
 }
 
+/// Message: a block of a log in which entries refer to a user, or did.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserBlockRecord {
+    /// No earlier entry of the block refers to the user.
+    pub first: Seq,
+}
+
+/// Management, message and session: the progress of indexing the records from before cluster version 5.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexBackfillRecord {
+    /// The key at which it resumes; `None` when it is complete.
+    pub next: Option<Bytes>,
+}
+
 /// A user who is being erased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subject {

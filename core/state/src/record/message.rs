@@ -28,7 +28,14 @@ pub struct LogRecord {
 
 /// Message: marks a channel that has a retention policy, or still has tombstones of removed entries. Retention passes skip all others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RetainedRecord {}
+pub struct RetainedRecord {
+    /// The timer of its next pass, Unix milliseconds; `None` if only an append can make one due, or before the backfill.
+    #[serde(with = "Since::<5>")]
+    pub due_ms: Option<u64>,
+    /// The timer of its oldest tombstone, by the shard clock.
+    #[serde(with = "Since::<5>")]
+    pub tombstones_due_ms: Option<u64>,
+}
 
 /// Message: the end of a channel's log, rewritten by each append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -284,7 +291,12 @@ impl EntryStamp {
         let value = view
             .get(key)?
             .ok_or_else(|| corrupt(key, "the record is missing".to_owned()))?;
-        EntryRecord::split(&value)
+        Self::decode(key, &value)
+    }
+
+    /// Decodes the first fields of an entry. `key` is used only in the error message.
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, ApplyError> {
+        EntryRecord::split(value)
             .and_then(|(level, payload)| codec::decode_prefix(payload, level))
             .map_err(|error| corrupt(key, error.to_string()))
     }

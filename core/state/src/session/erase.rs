@@ -1,14 +1,12 @@
 //! User erasure on a session shard: the user's own state, and the user's name in the mention inboxes of others.
 
 use bytes::Bytes;
-use throng_protocol::cluster::erased_user;
-use throng_protocol::placement::Plane;
 
 use crate::batch::Batch;
 use crate::limits::PURGED_MAX;
 use crate::outcome::Outcome;
 use crate::record::{ErasedRecord, MentionRecord, Record};
-use crate::tombstone::{TombstonedSubject, contains_user};
+use crate::tombstone::{TombstonedSubject, anonymize};
 use crate::{keys, purge};
 
 /// Removes the next records under the users' names and numbers. A repeated step never touches the state of a name's next user.
@@ -31,23 +29,16 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[TombstonedSubject<'_>])
     Ok(None)
 }
 
-/// Anonymizes the sender of mentions.
+/// Anonymizes the sender of a mention.
 pub(crate) fn scrub(
     batch: &mut Batch<'_>,
     subjects: &[TombstonedSubject<'_>],
-    cursor: &[u8],
-) -> Outcome<Option<Bytes>> {
-    let anonymous = erased_user();
-    batch.visit_tables(
-        &keys::scrubbed_tables(Plane::Session),
-        cursor,
-        |batch, key, value| {
-            let mut mention = MentionRecord::decode(key, value)?;
-            if !contains_user(subjects, mention.sender_number) || mention.sender == anonymous {
-                return Ok(());
-            }
-            mention.sender = anonymous.clone();
-            batch.put(key, &mention)
-        },
-    )
+    key: &[u8],
+    value: &[u8],
+) -> Outcome<()> {
+    let mut mention = MentionRecord::decode(key, value)?;
+    if anonymize(&mut mention.sender, mention.sender_number, subjects) {
+        batch.put(key, &mention)?;
+    }
+    Ok(())
 }

@@ -1,5 +1,7 @@
 //! User erasure across all planes: after any history no record has the name, and unread counts equal a recount.
 
+mod index;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 use throng_protocol::cluster::push::MessageSelection;
@@ -36,6 +38,7 @@ struct World {
     session: MapView,
     channels: Vec<ChannelInfo>,
     ids: u64,
+    now_ms: u64,
 }
 
 impl World {
@@ -47,6 +50,7 @@ impl World {
             session: shard_at(Plane::Session, 3),
             channels: Vec::new(),
             ids: 0,
+            now_ms: NOW,
         };
         world.meta.reply(&bootstrap(1));
         world.manage(&add_range(1, 100));
@@ -94,7 +98,10 @@ impl World {
             channel: self.channels[channel].number,
             claims,
             qualities: qualities.boxed(),
-            ..message(sender, self.ids, &format!("text of {sender}"))
+            ..at(
+                self.now_ms,
+                message(sender, self.ids, &format!("text of {sender}")),
+            )
         };
         self.message.reply(&recorded(&append(&message)));
     }
@@ -104,7 +111,7 @@ impl World {
             return;
         };
         self.ids += 1;
-        let mut sent = message(by, self.ids, "");
+        let mut sent = at(self.now_ms, message(by, self.ids, ""));
         (sent.channel, sent.claims) = (self.channels[channel].number, claims);
         self.message
             .reply(&command(&changing(sent, at_seq(seq), change.into())));

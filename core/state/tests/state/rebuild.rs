@@ -66,6 +66,9 @@ fn recover(shards: &mut [(ShardId, &mut MapView)], recovery: &Recovery) -> Resul
             apply_effects(shard, effects);
         }
         apply_effects(shard, rebuild.added(level, *id));
+        if level.indexes_users() && *id != META_SHARD {
+            assert_indexed(shard);
+        }
     }
     Ok(rebuild)
 }

@@ -1,5 +1,6 @@
 //! Names, commands and expected replies that the tests share.
 
+mod indexes;
 mod messages;
 mod shards;
 
@@ -28,6 +29,7 @@ use throng_state::query::FeedPosition;
 use throng_state::record::{GroupRecord, LedgerRecord, Record};
 use throng_state::{Command, Effect, Outgoing, Reply};
 
+pub use self::indexes::*;
 pub use self::messages::*;
 pub use self::shards::*;
 

@@ -9,7 +9,7 @@ use throng_protocol::cluster::inbox::JournalPosition;
 use throng_protocol::cluster::{AppChange, AppSettingsUpdate, ChannelPrefsChange, ErasurePhase};
 use throng_protocol::ids::{ChannelNumber, ShardId, UserNumber};
 use throng_protocol::model::{
-    AccessChange, InboxState, Permissions, Quote, ReactionAction, StoredOptions, StoredQuote,
+    AccessChange, Change, InboxState, Permissions, Quote, ReactionAction, StoredOptions, StoredQuote,
 };
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::placement::{META_SHARD, Plane};
@@ -28,7 +28,8 @@ use throng_state::{Reply, query};
 use crate::support::*;
 use crate::{
     apps, bans, capped, changes, devices, direct, events, files, hidden, inbox, moderation,
-    notification_settings, profiles, push_state, rate_limits, reactions, reports, suspensions, threads,
+    notification_settings, profiles, push_state, rate_limits, reactions, rebuild, reports, suspensions,
+    threads,
 };
 
 /// The users, with numbers that no record contains by chance.
@@ -211,6 +212,12 @@ impl Cluster {
             claims: claims(),
             ..reaction
         }));
+        // The message loses its mention, and stays.
+        self.send(MessageCommand::Change(changing(
+            self.message(BOB, 9),
+            at_seq(3),
+            Change::Recall.into(),
+        )));
         // An erasure rewrites the entries of a fourth user in place.
         self.manage(join("g", 9));
         self.deliver();
@@ -497,7 +504,9 @@ fn assert_no_survivors(
     for is_capped in [false, true] {
         let mut cluster = Cluster::new(is_capped);
         cluster.populated = cluster.records().map(|(table, ..)| table.tag).collect();
+        cluster.shards.values().skip(1).for_each(assert_indexed);
         delete(&mut cluster);
+        cluster.shards.values().skip(1).for_each(assert_indexed);
         let survivors = cluster.records().filter(|(table, key, value)| {
             belongs(table, key, value) && !matches!(cleanup(table), Some(Cleanup::Retained(_)))
         });
@@ -566,6 +575,29 @@ fn nothing_survives_its_user_and_no_record_identifies_an_erased_one() {
             Owner::UserName(_) | Owner::UserNumber(_) | Owner::User
         ) || identifies_user(key, value)
     });
+}
+
+/// The recovery of the tests checks the indexes that it leaves.
+#[test]
+fn an_offline_recovery_keeps_the_indexes_complete_also_if_a_log_starts_again() {
+    for deletes in [false, true] {
+        let mut cluster = Cluster::new(false);
+        let management = cluster.shards[&MANAGEMENT].clone();
+        if deletes {
+            cluster.manage(delete_channel("a", A));
+            cluster.deliver();
+        }
+        cluster.shards.insert(MANAGEMENT, management);
+        rebuild::rebuild(&mut Vec::from_iter(
+            cluster.shards.iter_mut().map(|(id, shard)| (*id, shard)),
+        ));
+        assert_eq!(
+            query::has_pending_backfill(&cluster.shards[&MESSAGE]).ok(),
+            Some(false)
+        );
+        let due = query::due_channels(&cluster.shards[&MESSAGE], &[], NOW, 9).expect("readable");
+        assert_eq!(due.0, [A]);
+    }
 }
 
 #[test]

@@ -49,6 +49,7 @@ fn name(command: &Command) -> String {
         Command::Events(command) => super::events::name(command).to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
+        Command::Backfill => "backfill".to_owned(),
         Command::Recovery(step) => super::recovery::name(step),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
     }
@@ -186,7 +187,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(management.map(Command::Management));
     let commands = commands.chain(message().into_iter().map(Command::Message));
     let commands = commands.chain(session().into_iter().map(Command::Session));
-    let commands = commands.chain([Command::Raise { level: 2 }]);
+    let commands = commands.chain([Command::Raise { level: 2 }, Command::Backfill]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup, Command::Meta(MetaCommand::ClaimFiles)]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);

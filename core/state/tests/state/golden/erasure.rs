@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::{ErasureNotice, ErasurePhase, NameDigest};
-use throng_protocol::ids::UserNumber;
+use throng_protocol::ids::{Seq, UserNumber};
 use throng_state::Command;
 use throng_state::command::MetaCommand;
 use throng_state::erasure::{Checkpoint, JobCommand, Step, Subject, Task};
 use throng_state::record::{
-    ErasedRecord, ErasureJobRecord, ErasureNoticeRecord, ErasureRecord, ErasuresRecord, RewrittenRecord,
+    ErasedRecord, ErasureJobRecord, ErasureNoticeRecord, ErasureRecord, ErasuresRecord, IndexBackfillRecord,
+    RewrittenRecord, UserBlockRecord,
 };
 
 use super::records::{Sample, of};
@@ -85,5 +86,9 @@ pub fn records() -> Vec<Sample> {
             released: true,
         }),
         of(RewrittenRecord { index: 300 }),
+        of(UserBlockRecord { first: Seq(300) }),
+        of(IndexBackfillRecord {
+            next: Some(job().checkpoint.cursor),
+        }),
     ]
 }

@@ -314,7 +314,10 @@ fn of_logs() -> Vec<Sample> {
             capped: true,
             swept_index: 300,
         }),
-        of(RetainedRecord {}),
+        of(RetainedRecord {
+            due_ms: Some(300),
+            tombstones_due_ms: Some(301),
+        }),
         of(TailRecord {
             head: Seq(300),
             last_ts: Ts(u64::MAX),

@@ -100,8 +100,10 @@ pub fn deliver_outbox(management: &mut MapView, message: &mut MapView, most: usi
 pub fn run_sweeps(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
     let mut sweeps = Vec::new();
     loop {
-        let found = query::retention_due(shard, ChannelNumber(0), now_ms, 9).expect("readable");
+        let found = query::due_channels(shard, &[], now_ms, 9).expect("readable");
         if found.0.is_empty() {
+            let polled = query::retention_due(shard, ChannelNumber(0), now_ms, 9).expect("readable");
+            assert_eq!(polled.0, [], "a timer is late");
             return sweeps;
         }
         let sweep = Command::Message(MessageCommand::Sweep {
