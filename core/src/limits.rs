@@ -358,8 +358,12 @@ pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;
 /// How long a log compaction waits for its snapshot, which takes one checkpoint. The next compaction requests another.
 pub const COMPACTION_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum number of users whose erasures share one scan. Their names take at most 10 KiB of each step.
+/// The maximum number of users whose erasures share their steps. Their names take at most 10 KiB of each step. Only the full scan below
+/// cluster version 5 is shared by all waiting users.
 pub const ERASURE_BATCH_MAX: usize = 64;
+
+/// The number of shards that an erasure scrubs at once, for each core node. Each keeps at most a third of a core busy.
+pub(crate) const ERASURE_SCANS_PER_NODE: usize = 2;
 
 /// How long an erased user's name stays blocked after the notice to edges: three of their polls. It also exceeds the resolution of a
 /// token's `iat`, so a token issued afterwards is never taken for an old one.

@@ -4,10 +4,12 @@
 //! stage has its own worker, so that a long scan never delays a revocation, and a log hold never delays a scan. A worker takes jobs in
 //! batches, which share their steps.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join4};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use throng_protocol::cluster::files::FilesRequest;
 use throng_protocol::cluster::{ErasurePhase, ErasureRequest, Refusal, Rpc};
 use throng_protocol::code::Code;
@@ -24,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use crate::dispatch::{Context, forward};
 use crate::limits::{
     ERASURE_BATCH_MAX, ERASURE_CHECKPOINT_INTERVAL, ERASURE_FILES_POLL_INTERVAL, ERASURE_GRACE,
-    ERASURE_RETRY_BACKOFF, ERASURE_STEP_INTERVAL, ERASURE_WARN_INTERVAL,
+    ERASURE_RETRY_BACKOFF, ERASURE_SCANS_PER_NODE, ERASURE_STEP_INTERVAL, ERASURE_WARN_INTERVAL,
 };
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
@@ -124,14 +126,68 @@ async fn run_stage(ctx: &Context, meta: &Replica, stage: Stage) {
     }
 }
 
-/// The first scan at or after a position, with its own position. That is made of the task and the shard's id, so a checkpoint keeps
-/// its meaning when shards are added.
-fn next_scan(map: &ClusterMap, from: u32) -> Option<(u32, Task, ShardId)> {
-    let mut scans = (0_u32..).zip(SCRUB).flat_map(|(number, (task, plane))| {
-        map.shard_ids(plane)
-            .map(move |shard| (number << u16::BITS | shard.0, task, shard))
-    });
-    scans.find(|(position, ..)| *position >= from)
+/// One task of [`SCRUB`] on one shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Scan {
+    /// Made of the task and the shard's id, so a checkpoint keeps its meaning when shards are added.
+    position: u32,
+    task: Task,
+    shard: ShardId,
+}
+
+/// The schedule of the scans: tasks run in order, each on several shards at once.
+struct Scans {
+    resumed: Checkpoint,
+    /// All scans before this position have started.
+    next: u32,
+    /// The cursors of the running scans, by position.
+    running: BTreeMap<u32, Bytes>,
+}
+
+impl Scans {
+    fn resume(resumed: Checkpoint) -> Self {
+        let (next, running) = (resumed.task, BTreeMap::new());
+        Self {
+            resumed,
+            next,
+            running,
+        }
+    }
+
+    /// The next scan with its cursor, if it may start now.
+    fn start(&mut self, map: &ClusterMap) -> Option<(Scan, Bytes)> {
+        let mut scans = (0_u32..).zip(SCRUB).flat_map(|(number, (task, plane))| {
+            map.shard_ids(plane).map(move |shard| Scan {
+                position: number << u16::BITS | shard.0,
+                task,
+                shard,
+            })
+        });
+        let scan = scans.find(|scan| scan.position >= self.next)?;
+        let is_earlier_task = |position: &u32| position >> u16::BITS < scan.position >> u16::BITS;
+        if self.running.len() >= ERASURE_SCANS_PER_NODE * map.nodes.len().max(1)
+            || self.running.keys().any(is_earlier_task)
+        {
+            return None;
+        }
+        let cursor = match scan.position == self.resumed.task {
+            true => self.resumed.cursor.clone(),
+            false => Bytes::new(),
+        };
+        self.next = scan.position + 1;
+        self.running.insert(scan.position, cursor.clone());
+        Some((scan, cursor))
+    }
+
+    /// The progress of the first running scan. A new leader repeats the later ones from their start.
+    fn checkpoint(&self) -> Option<Checkpoint> {
+        let (position, cursor) = self.running.first_key_value()?;
+        Some(Checkpoint {
+            phase: ErasurePhase::Scrubbing,
+            task: *position,
+            cursor: cursor.clone(),
+        })
+    }
 }
 
 /// Jobs at the same checkpoint.
@@ -154,7 +210,10 @@ impl<'a> Batch<'a> {
         let checkpoint = jobs.iter().map(|job| &job.checkpoint).max()?.clone();
         jobs.retain(|job| job.checkpoint == checkpoint);
         sort::sort_by_key(&mut jobs, |job| job.requested_ms);
-        jobs.truncate(ERASURE_BATCH_MAX);
+        // A full scan costs the same for any number of users.
+        if stage != Stage::Scrub || meta.level().ok()?.indexes_users() {
+            jobs.truncate(ERASURE_BATCH_MAX);
+        }
         Some(Self {
             ctx,
             meta,
@@ -164,7 +223,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Blocks the names in the directory. The checkpoint then publishes the notices, so no edge can resolve the old numbers again.
-    async fn block(&mut self) -> Result<(), Refusal> {
+    async fn block(&self) -> Result<(), Refusal> {
         let mut directories = Vec::new();
         for ErasureJobRecord { subject, .. } in &self.jobs {
             let key = PlacementKey::Directory(&subject.app, &subject.user);
@@ -176,37 +235,40 @@ impl<'a> Batch<'a> {
         self.advance(Checkpoint::start_of(ErasurePhase::Revoking)).await
     }
 
-    async fn revoke(&mut self) -> Result<(), Refusal> {
+    async fn revoke(&self) -> Result<(), Refusal> {
         let (revoked, ()) = join(self.complete_all(&REVOKE), sleep(ERASURE_GRACE)).await;
         revoked?;
         self.complete_all(&RELEASE).await?;
         self.advance(Checkpoint::start_of(ErasurePhase::Scrubbing)).await
     }
 
-    /// Scans one shard at a time. The last checkpoint publishes the notice at which edges drop their cached entries.
-    async fn scrub(&mut self) -> Result<(), Refusal> {
-        let (resumed, mut saved) = (self.checkpoint.clone(), Instant::now());
-        let mut from = resumed.task;
-        while let Some((position, task, shard)) = next_scan(&self.map()?, from) {
-            from = position + 1;
-            let mut next = Some(match position == resumed.task {
-                true => resumed.cursor.clone(),
-                false => Bytes::new(),
-            });
-            while let Some(cursor) = next {
-                if saved.elapsed() >= ERASURE_CHECKPOINT_INTERVAL {
-                    let checkpoint = Checkpoint {
-                        phase: ErasurePhase::Scrubbing,
-                        task: position,
-                        cursor: cursor.clone(),
-                    };
-                    self.advance(checkpoint).await?;
-                    saved = Instant::now();
+    /// Runs all scans. The last checkpoint publishes the notice at which edges drop their cached entries.
+    async fn scrub(&self) -> Result<(), Refusal> {
+        let mut scans = Scans::resume(self.checkpoint.clone());
+        let (mut saved, mut saved_at) = (self.checkpoint.clone(), Instant::now());
+        let step =
+            |scan: Scan, cursor: Bytes| async move { (scan, self.step(scan.task, scan.shard, cursor).await) };
+        let mut steps = FuturesUnordered::new();
+        loop {
+            let map = self.map()?;
+            while let Some((scan, cursor)) = scans.start(&map) {
+                steps.push(step(scan, cursor));
+            }
+            if saved_at.elapsed() >= ERASURE_CHECKPOINT_INTERVAL
+                && let Some(checkpoint) = scans.checkpoint().filter(|checkpoint| *checkpoint != saved)
+            {
+                self.advance_from(saved, checkpoint.clone()).await?;
+                (saved, saved_at) = (checkpoint, Instant::now());
+            }
+            match steps.next().await {
+                Some((scan, Some(cursor))) => {
+                    scans.running.insert(scan.position, cursor.clone());
+                    steps.push(step(scan, cursor));
                 }
-                next = self.step(task, shard, cursor).await;
+                Some((scan, None)) => drop(scans.running.remove(&scan.position)),
+                None => return self.advance_from(saved, Checkpoint::scrubbed()).await,
             }
         }
-        self.advance(Checkpoint::scrubbed()).await
     }
 
     /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
@@ -301,11 +363,15 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Commits a checkpoint.
-    async fn advance(&mut self, to: Checkpoint) -> Result<(), Refusal> {
+    /// Commits the checkpoint that ends the stage.
+    async fn advance(&self, to: Checkpoint) -> Result<(), Refusal> {
+        self.advance_from(self.checkpoint.clone(), to).await
+    }
+
+    async fn advance_from(&self, from: Checkpoint, to: Checkpoint) -> Result<(), Refusal> {
         let advance = JobCommand::Advance {
             jobs: self.jobs.iter().map(ErasureJobRecord::job_ref).collect(),
-            from: std::mem::replace(&mut self.checkpoint, to.clone()),
+            from,
             to,
             proposed_ms: self.ctx.cluster.now_ms(),
         };
@@ -318,15 +384,39 @@ impl<'a> Batch<'a> {
 mod tests {
     use super::*;
 
+    /// The shards of the scans that start together, if all of them end before the next start.
+    fn rounds(mut scans: Scans, map: &ClusterMap) -> Vec<Vec<u32>> {
+        let round = || {
+            scans.running.clear();
+            let started = Vec::from_iter(std::iter::from_fn(|| Some(scans.start(map)?.0.shard.0)));
+            Some(started).filter(|started| !started.is_empty())
+        };
+        std::iter::from_fn(round).collect()
+    }
+
+    fn map(message_shards: u32) -> ClusterMap {
+        ClusterMap::initial(Vec::new(), (1, message_shards, 1), 3)
+    }
+
     #[test]
-    fn a_checkpoint_resumes_the_same_scan_after_a_shard_was_added() {
-        let [before, after] = [2, 3].map(|message| ClusterMap::initial(Vec::new(), (1, message, 1), 3));
-        let (mut from, mut shards) = (0, Vec::new());
-        while let Some(scan @ (position, _, shard)) = next_scan(&before, from) {
-            assert_eq!(next_scan(&after, position), Some(scan));
-            shards.push(shard.0);
-            from = position + 1;
-        }
-        assert_eq!(shards, [1, 101, 102, 101, 102, 201]);
+    fn shards_are_scanned_concurrently_within_the_bound_and_tasks_in_order() {
+        let scans = Scans::resume(Checkpoint::start_of(ErasurePhase::Scrubbing));
+        let expected: [&[u32]; 6] = [&[1], &[101, 102], &[103], &[101, 102], &[103], &[201]];
+        assert_eq!(rounds(scans, &map(3)), expected);
+    }
+
+    #[test]
+    fn a_checkpoint_resumes_the_first_unfinished_scan_after_a_shard_was_added() {
+        let mut scans = Scans::resume(Checkpoint::start_of(ErasurePhase::Scrubbing));
+        scans.start(&map(2));
+        scans.running.clear();
+        let [first, second] = [(); 2].map(|()| scans.start(&map(2)).unwrap().0);
+        let cursor = Bytes::from_static(b"key");
+        scans.running.insert(first.position, cursor.clone());
+        scans.running.remove(&second.position);
+        let mut resumed = Scans::resume(scans.checkpoint().unwrap());
+        assert_eq!(resumed.start(&map(3)), Some((first, cursor)));
+        assert_eq!(resumed.start(&map(3)), Some((second, Bytes::new())));
+        assert_eq!(rounds(resumed, &map(3))[0], [103]);
     }
 }
