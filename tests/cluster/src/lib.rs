@@ -15,6 +15,7 @@ pub mod fallback;
 pub mod figures;
 pub mod files;
 pub mod grey;
+pub mod growth;
 pub mod history;
 pub mod leader_kill;
 pub mod ledger;

@@ -18,6 +18,7 @@ use throng_cluster::devices;
 use throng_cluster::fallback;
 use throng_cluster::files;
 use throng_cluster::grey;
+use throng_cluster::growth;
 use throng_cluster::history;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
@@ -92,6 +93,8 @@ enum Command {
     },
     /// Let a follower miss many messages while the other nodes restart; check that it installs no snapshot
     CatchUp(CatchUp),
+    /// Measure cold pages, a ban and an erasure at two sizes of the history; needs Linux
+    Growth(Growth),
     /// Stall and slow down disks, and cut single paths; check failover times, goodput, `ctl status` and the alerts
     Grey(Grey),
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
@@ -130,6 +133,15 @@ enum Command {
 struct CatchUp {
     /// Number of messages that the follower misses
     #[arg(long, default_value_t = 200_000)]
+    messages: u32,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Growth {
+    /// Number of messages at the larger size
+    #[arg(long, default_value_t = 1_400_000, value_parser = clap::value_parser!(u32).range(100_000..))]
     messages: u32,
     #[command(flatten)]
     common: Common,
@@ -394,6 +406,7 @@ fn run(command: Command) -> Result<ExitCode> {
             conclude(&report, common.json, report.holds(kills))
         }
         Command::CatchUp(args) => runtime.block_on(args.run()),
+        Command::Growth(args) => runtime.block_on(args.run()),
         Command::Grey(args) => runtime.block_on(args.run()),
         Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => {
@@ -464,6 +477,19 @@ impl CatchUp {
         };
         let report = catch_up::run(&orders).await?;
         conclude(&report, self.common.json, report.holds(&orders))
+    }
+}
+
+impl Growth {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = growth::Orders {
+            binary: self.common.binary()?,
+            messages: self.messages.into(),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = growth::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
     }
 }
 
