@@ -212,12 +212,14 @@ impl Cluster {
             claims: claims(),
             ..reaction
         }));
-        // The message loses its mention, and stays.
-        self.send(MessageCommand::Change(changing(
-            self.message(BOB, 9),
-            at_seq(3),
-            Change::Recall.into(),
-        )));
+        // A message that loses its mention.
+        let mut recalled = self.message(BOB, 9);
+        threads::options(&mut recalled).said.mentions = mentions_of(false, &[], &[ANN]);
+        let Reply::Appended { seq, .. } = self.run(MESSAGE, append(&recalled)) else {
+            panic!("not appended")
+        };
+        let recall = changing(self.message(BOB, 10), at_seq(seq.0), Change::Recall.into());
+        self.send(MessageCommand::Change(recall));
         // An erasure rewrites the entries of a fourth user in place.
         self.manage(join("g", 9));
         self.deliver();
@@ -570,10 +572,12 @@ fn nothing_survives_its_user_and_no_record_identifies_an_erased_one() {
             "{} retains a name",
             table.name
         );
-        matches!(
+        let is_owned = matches!(
             table.owner,
             Owner::UserName(_) | Owner::UserNumber(_) | Owner::User
-        ) || identifies_user(key, value)
+        );
+        // The index also has the users who are not erased.
+        is_owned && table.name != "USER_RECORD" || identifies_user(key, value)
     });
 }
 
