@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
 use throng_raft_store::LogSize;
@@ -11,9 +12,12 @@ use tokio::time::{Instant, sleep};
 use super::log_hold::LogHolds;
 use super::log_retention::{Backlog, Replication};
 use super::{Raft, ShardHandle};
-use crate::limits::{COMPACTION_SNAPSHOT_TIMEOUT, LOG_HOLD_CHECK_INTERVAL, LOG_RETENTION_CHECK_INTERVAL};
+use crate::limits::{
+    COMPACTION_SNAPSHOT_TIMEOUT, LOG_DRAIN_BYTES_PER_SECOND, LOG_HOLD_CHECK_INTERVAL,
+    LOG_RETENTION_CHECK_INTERVAL,
+};
 
-/// Purges the entries that the last snapshot covers, down to `log_keep` and the size limit, and reviews the log holds, until the group
+/// Purges the entries that the last snapshot covers, down to `log_keep` and the limits by size and age, and reviews the log holds, until the group
 /// stops.
 pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size: LogSize, log_keep: u64) {
     let mut snapshots = raft.watch_snapshot_progress();
@@ -33,17 +37,11 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
         let mut released = target;
         if let Some(limit) = limits.lagging {
             released = target.min(replicated(&holds, &replication).max(excess(limit)));
-            let needed = if released < target {
-                size.bytes_after(released)
-            } else {
-                0
-            };
-            let retained = backlog.update(needed, now);
-            if retained > 0 {
-                released = released.min(excess(retained));
-            }
         }
-        let through = holds.allow_purge(released);
+        let expired = holds.expired.load(Ordering::Relaxed).min(covered);
+        let due = holds.allow_purge(released.max(expired));
+        let through = backlog.floor(now).map_or(due, |bytes| due.min(excess(bytes)));
+        backlog.set(size.bytes_after(through), now);
         if through > purged {
             purged = through;
             if raft.trigger().purge_log(through).await.is_err() {
@@ -59,7 +57,7 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
             }
             () = holds.changed.notified() => {}
             () = sleep(LOG_HOLD_CHECK_INTERVAL), if holds.is_active() => {}
-            () = sleep(LOG_RETENTION_CHECK_INTERVAL), if released < target => {}
+            () = sleep(LOG_RETENTION_CHECK_INTERVAL), if released < target || through < due => {}
         }
     }
 }
@@ -105,6 +103,12 @@ impl ShardHandle {
         self.holds.replicated.store(index, Ordering::Relaxed);
     }
 
+    /// How long the purge of the whole log would take.
+    pub fn log_drain_time(&self) -> Duration {
+        let bytes = self.group().map_or(0, |group| group.log_size.bytes_after(0));
+        Duration::from_secs(bytes / LOG_DRAIN_BYTES_PER_SECOND)
+    }
+
     /// Purges the applied log entries up to `expired` and those above the size limit, after a snapshot that covers them. A leader defers
     /// the purge of entries that it is replicating, and skips those that it holds.
     pub async fn compact_log(&self, expired: u64) -> Result<(), String> {
@@ -142,13 +146,9 @@ impl ShardHandle {
         let snapshot: Result<Result<(), String>, _> =
             tokio::time::timeout(COMPACTION_SNAPSHOT_TIMEOUT, snapshot).await;
         snapshot.map_err(|_| "the snapshot was not built in time".to_owned())??;
-        // The purge by size is left to `purge_after_snapshots`.
+        // The purge is left to `purge_after_snapshots`, which paces it.
+        self.holds.expired.store(expired, Ordering::Relaxed);
         self.holds.changed.notify_one();
-        let through = self.holds.allow_purge(through.min(expired));
-        if through <= status.purged {
-            return Ok(());
-        }
-        let purged = raft.trigger().purge_log(through).await;
-        purged.map_err(|error| error.to_string())
+        Ok(())
     }
 }

@@ -29,6 +29,8 @@ pub(crate) struct LogHolds {
     table: Mutex<Table>,
     /// The [replicated index](super::log_retention) as last computed or announced; until then 0, which retains everything.
     pub(super) replicated: AtomicU64,
+    /// The last index that has reached the age limit.
+    pub(super) expired: AtomicU64,
     /// Notified when a hold becomes active or ends, and when the log is too large.
     pub(super) changed: Notify,
 }
@@ -82,6 +84,7 @@ impl LogHolds {
             counters,
             table: Mutex::default(),
             replicated: AtomicU64::default(),
+            expired: AtomicU64::default(),
             changed: Notify::new(),
         })
     }

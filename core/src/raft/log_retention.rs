@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 use throng_raft_store::StoreSpace;
 use tokio::time::Instant;
 
-use crate::limits::{LOG_DRAIN_BYTES_PER_SECOND, LOG_FREE_SPACE_DIVISOR, LOG_STORE_DIVISOR};
+use crate::limits::{
+    LOG_DRAIN_BYTES_PER_SECOND, LOG_FREE_SPACE_DIVISOR, LOG_RETENTION_CHECK_INTERVAL, LOG_STORE_DIVISOR,
+};
 use crate::settings::StorageSettings;
 
 /// A leader's view of replication.
@@ -69,7 +71,7 @@ impl LogLimits {
     }
 }
 
-/// The size of the retained log. It shrinks at a limited rate, because a purge of gigabytes would stall the store's checkpoints.
+/// The size of the log after the last purge. It shrinks at a limited rate, because a purge of gigabytes would stall the store's checkpoints.
 #[derive(Debug)]
 pub(super) struct Backlog {
     bytes: u64,
@@ -84,13 +86,17 @@ impl Backlog {
         }
     }
 
-    /// Returns the bytes that the log keeps now, at least `needed`.
-    pub fn update(&mut self, needed: u64, now: Instant) -> u64 {
-        let millis = u64::try_from((now - self.updated).as_millis()).unwrap_or(u64::MAX);
-        let drained = millis.saturating_mul(LOG_DRAIN_BYTES_PER_SECOND) / 1_000;
-        self.bytes = self.bytes.saturating_sub(drained).max(needed);
-        self.updated = now;
-        self.bytes
+    /// The size below which the log may not shrink now; `None` if all of it can be purged at once.
+    pub fn floor(&self, now: Instant) -> Option<u64> {
+        let millis = (now - self.updated)
+            .min(2 * LOG_RETENTION_CHECK_INTERVAL)
+            .as_millis() as u64;
+        let drained = millis * LOG_DRAIN_BYTES_PER_SECOND / 1_000;
+        Some(self.bytes.saturating_sub(drained)).filter(|bytes| *bytes > LOG_DRAIN_BYTES_PER_SECOND)
+    }
+
+    pub fn set(&mut self, bytes: u64, now: Instant) {
+        (self.bytes, self.updated) = (bytes, now);
     }
 }
 
@@ -152,8 +158,14 @@ mod tests {
     fn a_backlog_that_is_no_longer_needed_drains_gradually() {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
-        let mut at = |seconds, needed| backlog.update(needed, start + Duration::from_secs(seconds));
-        assert_eq!([at(0, 0), at(1, GIB), at(9, GIB)], [0, GIB, GIB]);
-        assert_eq!([at(10, 0), at(3_600, 0)], [GIB - LOG_DRAIN_BYTES_PER_SECOND, 0]);
+        let at = |seconds| start + Duration::from_secs(seconds);
+        backlog.set(GIB, at(10));
+        let floors = [10, 11, 3_600].map(|seconds| backlog.floor(at(seconds)));
+        assert_eq!(
+            floors,
+            [0, 1, 2].map(|steps| Some(GIB - steps * LOG_DRAIN_BYTES_PER_SECOND))
+        );
+        backlog.set(LOG_DRAIN_BYTES_PER_SECOND, at(10));
+        assert_eq!(backlog.floor(at(10)), None);
     }
 }

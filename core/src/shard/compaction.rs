@@ -18,6 +18,8 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     let mut ages = LogAges::default();
     while replica.failure().is_none() {
         let max_age = Duration::from_secs(context.settings.borrow().storage.log_max_age_seconds);
+        // A long log starts to drain early, so that its last expired entry is gone in time.
+        let max_age = max_age - replica.handle().log_drain_time().min(max_age / 2);
         let expired = ages.advance(Instant::now(), replica.applied(), max_age);
         if let Err(reason) = replica.handle().compact_log(expired).await {
             tracing::debug!(shard = %replica.shard(), reason, "the log was not compacted");
