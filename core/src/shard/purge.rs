@@ -70,12 +70,14 @@ fn next_step(context: &ShardContext, view: &dyn View, plane: Plane) -> Result<Op
 /// Commits one purge step. Returns whether more work may be left; false on failure.
 async fn step(replica: &Replica, command: Command) -> bool {
     let is_backfill = command == Command::Backfill;
+    let expires_bans = matches!(command, Command::Management(ManagementCommand::Bans(_)));
     match replica.propose(command).await {
         Ok(StateReply::Purged { more: false }) if is_backfill => {
             tracing::info!(shard = %replica.shard(), "older data is indexed for erasures and retention");
             true
         }
-        Ok(StateReply::Purged { more }) => more,
+        // Bans that expire at every poll must not starve the other work.
+        Ok(StateReply::Purged { more }) => more || expires_bans,
         Ok(other) => {
             tracing::error!(?other, "unexpected reply to a purge step");
             false
