@@ -128,17 +128,21 @@ fn execute(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output 
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
-        } => match append.qualities.as_deref().and_then(|options| options.thread) {
-            None => Either::Left(message::append(ctx, peer, shard, append)),
-            Some(root) => Either::Right(message::reply(ctx, peer, shard, append, root.seq).boxed()),
-        },
+        } if append
+            .qualities
+            .as_deref()
+            .is_none_or(|options| options.thread.is_none()) =>
+        {
+            Either::Left(message::append(ctx, peer, shard, append))
+        }
         // Boxed, so that the future of an append is not as large as the largest of these.
         request => Either::Right(execute_charged(ctx, peer, request)),
     }
 }
 
 fn execute_charged(ctx: &Context, peer: PeerId, request: Request) -> BoxFuture<'_, ReplyResult> {
-    cold_reads::charged_to(request.spec().flow(), execute_other(ctx, peer, request)).boxed()
+    let spec = request.spec();
+    cold_reads::charged_to(spec.flow(), spec.is_harmless, execute_other(ctx, peer, request)).boxed()
 }
 
 async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyResult {
@@ -179,7 +183,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
 
 async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardRequest) -> ReplyResult {
     match request {
-        ShardRequest::Append(append) => message::append(ctx, peer, shard, append).await,
+        ShardRequest::Append(append) => message::reply(ctx, peer, shard, append).await,
         ShardRequest::Change(change) => changes::append(ctx, peer, shard, change).await,
         ShardRequest::Signal(signal) => signal::forward(ctx, shard, signal).await,
         ShardRequest::Typing(report) => typing::report(ctx, shard, report).await,

@@ -54,6 +54,9 @@ pub(crate) const COLD_READ_ATTEMPTS_MAX: usize = 32;
 /// are evicted as fast as they are fetched.
 pub(crate) const SINGLE_THREAD_COLD_READ_ATTEMPTS_MAX: usize = 4_096;
 
+/// The requests of a feed lane that wait for cold channels. At the limit, the lane is not read (backpressure).
+pub(crate) const DEFERRED_FEED_REQUESTS_MAX: usize = 256;
+
 /// The wait of a background task after the pool of cold reads has refused it.
 pub(crate) const COLD_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -216,8 +219,8 @@ pub const LOG_STORE_DIVISOR: u64 = 10;
 /// leaves some.
 pub const LOG_FREE_SPACE_DIVISOR: u64 = 4;
 
-/// The rate at which a log shrinks once no replica needs it: a few ordinary purges per checkpoint.
-pub const LOG_DRAIN_BYTES_PER_SECOND: u64 = 16 * 1024 * 1024;
+/// The rate at which a log shrinks at most: a few ordinary purges per checkpoint.
+pub const LOG_DRAIN_BYTES_PER_SECOND: u64 = 32 * 1024 * 1024;
 
 /// The pause after a log hold has exceeded its bound, in which waiting erasures complete.
 pub const LOG_HOLD_COOLDOWN: Duration = Duration::from_secs(1);

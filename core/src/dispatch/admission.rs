@@ -27,6 +27,7 @@ use super::Context;
 use super::moderation::{self, writes};
 use crate::cluster::rate_limits::{AdmissionRequest, Outcome};
 use crate::refusal::accepted;
+use crate::shard::cold_reads::charged_to;
 use crate::shard::replica::{EncodedCommand, Replica};
 
 /// A message or change on its way to the log.
@@ -54,8 +55,9 @@ pub(super) fn submit<'a>(
         // A slow commit outlasts its caller, whose retry must then be answered from the applied state.
         if needs_review || limits.applies(&admission) || replica.handle().commits_slowly() {
             let review_deadline = needs_review.then(|| review_deadline.unwrap_or_else(moderation::deadline));
+            let flow = command.flow();
             let limited = admit_and_commit(ctx, Arc::clone(replica), command, review_deadline);
-            return Ok(Submission::Limited(limited.boxed()));
+            return Ok(Submission::Limited(charged_to(flow, false, limited).boxed()));
         }
         limits.count(&admission);
     }

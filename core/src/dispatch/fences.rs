@@ -104,7 +104,7 @@ pub(super) async fn await_change(
     let mut late = await_acks(replica, records).await?;
     late.extend(down.iter().map(|record| record.target));
     list_notifier::notify(ctx, app, affected_users);
-    late_channels(ctx, replica, app, group, by_member, &late)
+    late_channels(ctx, replica, app, group, by_member, &late).await
 }
 
 /// The users whose set of accessible channels a change may alter.
@@ -284,7 +284,7 @@ fn unacked(replica: &Replica, records: &[Outgoing]) -> Result<Vec<Outgoing>, Ref
 }
 
 /// The channels on the `late` shards that the reply may name (its `pending` field), and the number of the others (its `more` field).
-fn late_channels(
+async fn late_channels(
     ctx: &Context,
     replica: &Replica,
     app: &AppId,
@@ -296,7 +296,9 @@ fn late_channels(
         return Ok((Vec::new(), 0));
     }
     ctx.cluster.counters().fences_pending.inc();
-    let channels = replica.read_blocking(|view| query::channels_on(view, app, group, late))?;
+    let channels = replica
+        .read(|view| query::channels_on(view, app, group, late))
+        .await?;
     Ok(visible_names(&channels, by_member))
 }
 

@@ -79,16 +79,12 @@ pub(super) fn append(
 }
 
 /// [`append`] for a reply, whose root may be old.
-pub(super) async fn reply(
-    ctx: &Context,
-    peer: PeerId,
-    shard: ShardId,
-    reply: Append,
-    root: Seq,
-) -> ReplyResult {
-    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
-    replica.require_leader()?;
-    prefetch_target(&replica, reply.channel, root).await?;
+pub(super) async fn reply(ctx: &Context, peer: PeerId, shard: ShardId, reply: Append) -> ReplyResult {
+    if let Some(root) = reply.qualities.as_deref().and_then(|options| options.thread) {
+        let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+        replica.require_leader()?;
+        prefetch_target(&replica, reply.channel, root.seq).await?;
+    }
     append(ctx, peer, shard, reply).await
 }
 
@@ -227,11 +223,7 @@ pub(super) async fn read<T: Send>(
         Some(grant) => Some(claims(ctx, grant, ctx.cluster.now_ms())?),
         None => None,
     };
-    let info = || {
-        replica
-            .read_cached(|view| query::channel(view, channel))
-            .flatten()
-    };
+    let info = || replica.read_cached(|view| query::channel(view, channel)).ok()??;
     let owner = || info().map(|info| Flow::group(&info.app, &info.group));
     let result = replica.read_history(&owner, |view| {
         if query::channel(view, channel)?.is_none() {

@@ -9,16 +9,19 @@ use throng_protocol::cluster::{
     self, AUDIENCE_SINCE, AudienceState, ChannelInfo, FeedEvent, FeedRequest, FenceTable, Refusal,
 };
 use throng_protocol::code::Code;
+use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
 use throng_protocol::placement::Plane;
 use throng_state::query::{self, ChannelHead, FeedPosition, FeedStep};
+use throng_state::{ApplyError, View};
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::registry::{FeedKey, FeedRegistry, LaneWaker};
 use crate::cluster::Cluster;
 use crate::feed::signal_queue::QueuedSignal;
-use crate::limits::{FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
+use crate::limits::{DEFERRED_FEED_REQUESTS_MAX, FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
@@ -32,6 +35,8 @@ pub(crate) enum FeedError {
     #[error(transparent)]
     Decode(#[from] cluster::ClusterDecodeError),
 }
+
+type Prefetch = dyn Fn(&dyn View) -> Result<(), ApplyError> + Send + Sync;
 
 /// The cursor of one followed channel. It buffers no entries.
 #[derive(Debug)]
@@ -61,6 +66,11 @@ struct Lane<'a> {
     version: u16,
     waker: Arc<LaneWaker>,
     feeds: HashMap<ChannelNumber, Feed>,
+    /// The channels that wait for the disk, each with the requests that have arrived meanwhile. The other channels do not wait.
+    cold: HashMap<ChannelNumber, Vec<FeedRequest>>,
+    /// The number of requests in `cold`.
+    deferred: usize,
+    prefetches: JoinSet<FeedKey>,
 }
 
 impl Drop for Lane<'_> {
@@ -91,19 +101,33 @@ pub(crate) async fn serve(
         version,
         waker: Arc::default(),
         feeds: HashMap::new(),
+        cold: HashMap::new(),
+        deferred: 0,
+        prefetches: JoinSet::new(),
     };
     let waker = Arc::clone(&lane.waker);
     loop {
         let event = tokio::select! {
             // Requests first, so that an unfollow ends a feed before its next read.
             biased;
-            request = reader.next() => match request? {
-                Some(request) => lane.request(cluster::decode_at(&request, version)?).await,
+            request = reader.next(), if lane.deferred < DEFERRED_FEED_REQUESTS_MAX => match request? {
+                Some(request) => match lane.defer_if_cold(cluster::decode_at(&request, version)?) {
+                    Some(request) => lane.request(request).await,
+                    None => None,
+                },
                 None => {
                     writer.finish();
                     return Ok(());
                 }
             },
+            Some(Ok(key)) = lane.prefetches.join_next() => {
+                for request in lane.resume(key) {
+                    if let Some(event) = lane.request(request).await {
+                        lane.write(&mut writer, &event).await?;
+                    }
+                }
+                None
+            }
             () = waker.notified() => None,
         };
         if let Some(event) = event {
@@ -128,6 +152,59 @@ pub(crate) async fn serve(
 }
 
 impl Lane<'_> {
+    /// Returns a request that can be handled now. Any other waits in order until its channel is in memory.
+    fn defer_if_cold(&mut self, request: FeedRequest) -> Option<FeedRequest> {
+        let channel = match &request {
+            FeedRequest::Follow { channel, .. } => channel.number,
+            FeedRequest::Unfollow { channel } | FeedRequest::Viewers { channel, .. } => *channel,
+        };
+        if let FeedRequest::Follow {
+            channel: info,
+            position,
+            fenced,
+        } = &request
+            && !self.cold.contains_key(&channel)
+            && let Ok(replica) = self.cluster.replica_of(info.shard, Plane::Message)
+        {
+            let (position, fenced) = (*position, *fenced);
+            let query = move |view: &dyn View| {
+                let head = query::channel_head(view, channel)?.map_or(Seq(0), |head| head.head);
+                let from = if position == Position::default() {
+                    head
+                } else {
+                    position.seq.min(head)
+                };
+                query::fence_table_since(view, channel, from, fenced).map(drop)
+            };
+            if matches!(replica.read_cached(query), Ok(None)) {
+                self.prefetch(replica, info, Box::new(query));
+            }
+        }
+        let Some(deferred) = self.cold.get_mut(&channel) else {
+            return Some(request);
+        };
+        deferred.push(request);
+        self.deferred += 1;
+        None
+    }
+
+    fn prefetch(&mut self, replica: Arc<Replica>, info: &ChannelInfo, query: Box<Prefetch>) {
+        let (key, flow) = ((info.shard, info.number), Flow::group(&info.app, &info.group));
+        self.cold.insert(info.number, Vec::new());
+        self.prefetches.spawn(async move {
+            replica.prefetch(flow, &*query).await;
+            key
+        });
+    }
+
+    /// Continues a channel whose prefetch has ended, and returns its deferred requests.
+    fn resume(&mut self, key: FeedKey) -> Vec<FeedRequest> {
+        let requests = self.cold.remove(&key.1).unwrap_or_default();
+        self.deferred -= requests.len();
+        self.waker.mark_dirty(key);
+        requests
+    }
+
     async fn request(&mut self, request: FeedRequest) -> Option<FeedEvent> {
         match request {
             FeedRequest::Follow {
@@ -251,11 +328,17 @@ impl Lane<'_> {
     /// Returns a channel's next unsent event, and advances its cursor. If the read fails or the channel is deleted, ends the feed instead.
     async fn advance(&mut self, key: FeedKey) -> Option<FeedEvent> {
         let (_, channel) = key;
-        let feed = self.feeds.get_mut(&channel)?;
-        let step = feed
-            .replica
-            .read(|view| query::feed_step(view, channel, &feed.position))
-            .await;
+        let feed = self
+            .feeds
+            .get_mut(&channel)
+            .filter(|_| !self.cold.contains_key(&channel))?;
+        let position = feed.position;
+        let query = move |view: &dyn View| query::feed_step(view, channel, &position);
+        let Some(step) = feed.replica.read_cached(query).transpose() else {
+            let (replica, info) = (Arc::clone(&feed.replica), feed.info.clone());
+            self.prefetch(replica, &info, Box::new(move |view| query(view).map(drop)));
+            return None;
+        };
         let step = match step {
             Ok(Some(step)) => step,
             Ok(None) => {

@@ -1,6 +1,7 @@
 //! One presence lane: an edge's online users of a session shard in one direction, and events for those users in the other.
 
 use std::collections::BTreeSet;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use throng_protocol::cluster::inbox::{INBOX_SINCE, InboxUpdate};
@@ -99,11 +100,18 @@ pub(crate) async fn serve(
     let edge_presence = Arc::clone(&users.edge_presence);
     let inbox_updates = replica.inbox_updates().subscribe();
     let mut leadership = replica.handle().watch_leadership();
-    let mut keepalive_at = Instant::now() + PRESENCE_HEARTBEAT;
+    let mut keepalive = Keepalive {
+        replica: &replica,
+        version,
+        due: Instant::now() + PRESENCE_HEARTBEAT,
+    };
     loop {
         tokio::select! {
             request = reader.next() => match request? {
-                Some(request) => users.handle(&replica, cluster::decode_at(&request, version)?).await?,
+                Some(request) => {
+                    let handled = users.handle(&replica, cluster::decode_at(&request, version)?);
+                    keepalive.during(pin!(handled), &mut writer).await??;
+                }
                 None => return Ok(()),
             },
             () = edge_presence.wait_for_events() => users.write_events(&mut writer, version).await?,
@@ -112,7 +120,8 @@ pub(crate) async fn serve(
                 Err(Lagged) => users.pending_hints.extend(edge_presence.users()),
             },
             () = std::future::ready(()), if !users.pending_hints.is_empty() => {
-                let hints = users.next_hints(&replica).await.map_err(|_| PresenceError::Stopped)?;
+                let hints = keepalive.during(pin!(users.next_hints(&replica)), &mut writer).await?;
+                let hints = hints.map_err(|_| PresenceError::Stopped)?;
                 write_inboxes(&mut writer, version, hints).await?;
                 yield_now().await;
             }
@@ -120,13 +129,46 @@ pub(crate) async fn serve(
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
             },
-            () = sleep_until(keepalive_at) => {
-                // A leader that was deposed during a partition sees no leadership change, so check the lease.
-                if !leads(&replica).await {
-                    return Ok(());
-                }
-                writer.write_one(cluster::encode_at(&PresenceEvent::Leading, version)).await?;
-                keepalive_at = Instant::now() + PRESENCE_HEARTBEAT;
+            () = sleep_until(keepalive.due) => if !keepalive.send(&mut writer).await? {
+                return Ok(());
+            },
+        }
+    }
+}
+
+/// The heartbeat of a lane.
+struct Keepalive<'a> {
+    replica: &'a Replica,
+    version: u16,
+    due: Instant,
+}
+
+impl Keepalive<'_> {
+    /// Returns false if the replica no longer leads. A leader that was deposed during a partition sees no leadership change.
+    async fn send(&mut self, writer: &mut LaneWriter) -> Result<bool, LaneWriteError> {
+        if !leads(self.replica).await {
+            return Ok(false);
+        }
+        writer
+            .write_one(cluster::encode_at(&PresenceEvent::Leading, self.version))
+            .await?;
+        self.due = Instant::now() + PRESENCE_HEARTBEAT;
+        Ok(true)
+    }
+
+    /// Keeps the lane alive while a read waits for the disk.
+    async fn during<T>(
+        &mut self,
+        mut read: Pin<&mut (dyn Future<Output = T> + Send + '_)>,
+        writer: &mut LaneWriter,
+    ) -> Result<T, PresenceError> {
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut read => return Ok(result),
+                () = sleep_until(self.due) => if !self.send(writer).await? {
+                    return Err(PresenceError::Stopped);
+                },
             }
         }
     }

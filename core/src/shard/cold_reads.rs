@@ -10,30 +10,43 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use throng_protocol::cluster::Refusal;
+use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Shed};
 use throng_protocol::ids::AppId;
 use throng_raft_store::store::lookup::Miss;
 use throng_state::{ApplyError, Effect, View, ViewError};
-use throng_transport::FairGate;
+use throng_transport::{FairGate, work};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 use tokio::task::{block_in_place, yield_now};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::queues::wait_max;
 use super::replica::Replica;
 use crate::limits::{
-    COLD_READ_ATTEMPTS_MAX, COLD_READ_QUEUE, COLD_READ_RETRY_DELAY, SINGLE_THREAD_COLD_READ_ATTEMPTS_MAX,
+    BACK_END_ATTEMPT_TIMEOUT, COLD_READ_ATTEMPTS_MAX, COLD_READ_QUEUE, COLD_READ_RETRY_DELAY,
+    SINGLE_THREAD_COLD_READ_ATTEMPTS_MAX,
 };
+use crate::refusal::refused;
 
 tokio::task_local! {
-    /// Set while a request is handled, to its owner if it names one.
-    static REQUEST_FLOW: Option<Flow>;
+    static REQUEST: Charge;
+}
+
+/// The request that a task handles.
+#[derive(Debug, Clone)]
+struct Charge {
+    flow: Option<Flow>,
+    is_read_only: bool,
 }
 
 /// Charges the cold reads of a request to its owner, and lets a full pool refuse them. Outside this scope they wait for their turn.
-pub(crate) fn charged_to<F: Future>(flow: Option<Flow>, request: F) -> impl Future<Output = F::Output> {
-    REQUEST_FLOW.scope(flow, request)
+pub(crate) fn charged_to<F: Future>(
+    flow: Option<Flow>,
+    is_read_only: bool,
+    request: F,
+) -> impl Future<Output = F::Output> {
+    REQUEST.scope(Charge { flow, is_read_only }, request)
 }
 
 /// A query without its result type. It may run several times, and the last run counts.
@@ -131,40 +144,52 @@ impl Replica {
         Ok(result.expect("invariant: a query that has succeeded has a result"))
     }
 
-    /// The result of a query, unless it fails or needs the disk.
-    pub fn read_cached<T>(&self, query: impl Fn(&dyn View) -> Result<T, ApplyError>) -> Option<T> {
+    /// Like [`Self::read`], but `None` if the query needs the disk.
+    pub fn read_cached<T: Send>(
+        &self,
+        query: impl Fn(&dyn View) -> Result<T, ApplyError> + Sync,
+    ) -> Result<Option<T>, Refusal> {
         let mut result = None;
-        let cached = self.reader().try_read(&mut |view| result = query(view).ok());
-        cached.ok().and(result)
+        let miss = self.attempt(&mut |view| query(view).map(|value| result = Some(value)))?;
+        Ok(result.filter(|_| miss.is_none()))
     }
 
-    /// Runs a long query in steps, each on its own view, until `step` returns false. After a cache miss it starts again, on one view.
-    pub async fn read_steps<S: Send>(
+    /// Brings the records of a query into memory on behalf of `flow`, so that a task with other work need not wait for them.
+    pub async fn prefetch(&self, flow: Flow, query: &(dyn Fn(&dyn View) -> Result<(), ApplyError> + Sync)) {
+        let mut query = |view: &dyn View| query(view);
+        // An error has stopped the replica, and the task's own read reports it.
+        if let Ok(Some(miss)) = self.attempt(&mut query) {
+            let _ = self.read_cold(miss, &|| Some(flow.clone()), &mut query).await;
+        }
+    }
+
+    /// Runs a long query in steps, each on its own view, until `step` returns false. A cache miss leaves the state of a step undefined,
+    /// so the query then starts again, and copies its state for each further attempt.
+    pub async fn read_steps<S: Clone + Send + Sync>(
         &self,
-        start: impl Fn() -> S + Sync,
+        start: impl Fn() -> S,
         step: impl Fn(&mut S, &dyn View) -> Result<bool, ApplyError> + Sync,
     ) -> Result<S, Refusal> {
-        let (mut state, mut has_more) = (start(), true);
-        while has_more {
-            let miss = self.attempt(&mut |view| step(&mut state, view).map(|more| has_more = more))?;
-            if let Some(miss) = miss {
-                let mut all_steps = |view: &dyn View| {
-                    state = start();
-                    while step(&mut state, view)? {}
-                    Ok(())
+        let (mut state, mut has_more, mut is_cold) = (start(), true, false);
+        loop {
+            if is_cold {
+                let repeatable = |view: &dyn View| {
+                    let mut next = state.clone();
+                    step(&mut next, view).map(|has_more| (next, has_more))
                 };
-                // A repetition would hold the shard's lock for all steps at once.
-                match can_block_in_place() {
-                    true => self.read_frozen(&|| None, &mut all_steps).await?,
-                    false => self.read_cold(miss, &|| None, &mut all_steps).await?,
-                }
-                break;
+                let stepped = self.read(repeatable).await?;
+                (state, has_more) = stepped;
+            } else if self
+                .attempt(&mut |view| step(&mut state, view).map(|more| has_more = more))?
+                .is_some()
+            {
+                (state, has_more, is_cold) = (start(), true, true);
             }
-            if has_more {
-                yield_now().await;
+            if !has_more {
+                return Ok(state);
             }
+            yield_now().await;
         }
-        Ok(state)
     }
 
     /// The effects that an encoded command would have as the next entry.
@@ -248,16 +273,25 @@ impl Replica {
         })
     }
 
+    /// A read-only request is shed by a full pool. Any other may have committed already, so it waits for as long as its caller does.
     async fn cold_turn(&self, owner: &Owner<'_>) -> Result<Turn, Refusal> {
-        let request = REQUEST_FLOW.try_with(Clone::clone).ok();
-        let flow = owner().or_else(|| request.clone().flatten());
+        let request = REQUEST.try_with(Clone::clone).ok();
+        let flow = owner().or_else(|| request.as_ref()?.flow.clone());
+        let deadline = Instant::now() + work::remaining().unwrap_or(BACK_END_ATTEMPT_TIMEOUT);
         loop {
-            match self.cold_reads().admit(flow.clone(), wait_max()).await {
+            let reason = match self.cold_reads().admit(flow.clone(), wait_max()).await {
                 Ok(turn) => return Ok(turn),
-                Err(reason) if request.is_some() => {
+                Err(reason) => reason,
+            };
+            match &request {
+                Some(request) if request.is_read_only => {
                     return Err(self.queues().shed_cold_read(flow.as_ref(), reason));
                 }
-                Err(_) => sleep(COLD_READ_RETRY_DELAY).await,
+                Some(_) if Instant::now() >= deadline => {
+                    let text = "the disk is too busy for a read; the request may or may not take effect";
+                    return Err(refused(Code::Unavailable, text));
+                }
+                _ => sleep(COLD_READ_RETRY_DELAY).await,
             }
         }
     }

@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::{Condvar, Mutex};
 use throng_core::{CoreNode, CoreParts, SystemClock};
-use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Grant, Reply, Request};
+use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, FeedEvent, Grant, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::Seq;
 use throng_protocol::model::ClusterVersion;
@@ -197,6 +197,14 @@ async fn while_history_reads_block_their_shard_acks_sends_and_serves_other_reads
         .buffer_unordered(32)
         .filter(|sent| std::future::ready(sent.is_ok()));
     assert_eq!(acked.count().await, 1_000);
+
+    // A feed that starts at the hung page delays no other channel of its lane.
+    let mut feed = edge.feed(leader).await;
+    feed.follow(&hall, 0).await;
+    until("the feed blocks", || blocked_threads() > 1).await;
+    feed.follow(&bar, 3).await;
+    edge.append(&bar, &bar_grant, 4, "live").await.unwrap();
+    assert!(matches!(feed.next().await, Some(FeedEvent::Batch { channel, .. }) if channel == bar.number));
 
     // Reads of the same page fill the pool, and the rest is refused.
     let mut flood: FuturesUnordered<_> = (0..100).map(|_| edge.ask_node(leader, &hung_page)).collect();

@@ -10,6 +10,7 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::files::{self, FileCommand, FileKey, Queue};
 use throng_state::limits::FILES_ADVANCED_MAX;
+use throng_state::{ApplyError, View};
 use tokio::time::sleep;
 
 use super::upload::commit;
@@ -30,13 +31,15 @@ pub(in crate::dispatch) async fn run(ctx: Arc<Context>, replica: Arc<Replica>) {
     .await;
 }
 
-/// The number of overdue deletions on the shards that this node leads, up to one batch per queue.
+/// The number of overdue deletions on the shards that this node leads, up to one batch per queue. Their task keeps the
+/// queues in memory.
 pub(crate) fn overdue(ctx: &Context) -> usize {
     let mut count = 0;
     for replica in ctx.cluster.replicas() {
         if replica.plane() == Plane::Message && replica.handle().leadership().leads {
             for queue in [Queue::FirstDeletion, Queue::SecondDeletion] {
-                count += due(ctx, &replica, queue, None, FILE_OVERDUE_MS).map_or(0, |late| late.len());
+                let late = replica.read_cached(due(ctx, queue, None, FILE_OVERDUE_MS));
+                count += late.ok().flatten().map_or(0, |late| late.len());
             }
         }
     }
@@ -63,14 +66,13 @@ async fn run_as_leader(ctx: &Context, replica: &Replica) {
     }
 }
 
-/// A batch of the files that have been due for at least `late_ms`.
+/// The query for a batch of the files that have been due for at least `late_ms`.
 fn due(
     ctx: &Context,
-    replica: &Replica,
     queue: Queue,
     after: Option<Entry>,
     late_ms: u64,
-) -> Result<Vec<Entry>, Refusal> {
+) -> impl Fn(&dyn View) -> Result<Vec<Entry>, ApplyError> {
     let wait_s = match queue {
         Queue::Unbound => settings(ctx).abandoned_after_s,
         Queue::FirstDeletion => 0,
@@ -81,7 +83,7 @@ fn due(
         0 => u64::MAX,
         age_ms => ctx.cluster.now_ms().saturating_sub(age_ms),
     };
-    replica.read_blocking(|view| files::due(view, queue, after, through_ms, FILES_ADVANCED_MAX))
+    move |view| files::due(view, queue, after, through_ms, FILES_ADVANCED_MAX)
 }
 
 /// Handles the batch after `cursor`, which passes objects that cannot be deleted and starts over at the end of the queue. Returns
@@ -93,7 +95,7 @@ async fn step(
     cursor: &mut Option<Entry>,
 ) -> Result<bool, Refusal> {
     let after = cursor.take();
-    if due(ctx, replica, queue, after, 0)?.is_empty()
+    if replica.read(due(ctx, queue, after, 0)).await?.is_empty()
         || replica.is_closed()
         || settings(ctx).read_only
         || !file_ownership::may_delete(ctx).await
@@ -102,7 +104,7 @@ async fn step(
     }
     // A deposed leader's queue may have an id that is in use again.
     replica.linearize().await?;
-    let batch = due(ctx, replica, queue, after, 0)?;
+    let batch = replica.read(due(ctx, queue, after, 0)).await?;
     *cursor = batch.get(FILES_ADVANCED_MAX - 1).copied();
     let mut files: Vec<FileKey> = batch.into_iter().map(|(_, file)| file).collect();
     if !matches!(queue, Queue::Unbound) {

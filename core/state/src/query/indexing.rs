@@ -79,7 +79,7 @@ impl SearchWatermark {
 }
 
 /// The next update of one channel in an index: first `trim`, then the messages, and last the watermark.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct IndexPlan {
     pub channel: ChannelNumber,
     /// The watermark before the update.

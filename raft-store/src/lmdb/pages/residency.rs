@@ -170,7 +170,9 @@ impl<'a> Walk<'a> {
             };
             if self.may_block && depth == 2 && step >= prefetched && !self.is_resident(child..child + 1)? {
                 prefetched = count.min(step + self.leaves_needed());
-                self.prefetch_leaves(page, &mut (step..prefetched).map(index));
+                if prefetched > step + 1 {
+                    self.prefetch_leaves(page, &mut (step..prefetched).map(index));
+                }
             }
             self.subtree(child, depth - 1)?;
         }
@@ -284,6 +286,8 @@ impl<'a> Walk<'a> {
     fn require(&self, pages: Range<u64>) -> ControlFlow<End> {
         match self.is_resident(pages.clone())? {
             true => {}
+            // A single page is read by its fault.
+            false if self.may_block && pages.end - pages.start == 1 => {}
             false if self.may_block => self.advise(&pages),
             false => return Break(End::Miss),
         }

@@ -16,7 +16,7 @@ use crate::view::View;
 const INTEGER_BYTES: usize = 10;
 
 /// The reply to a request for messages.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PushMessages {
     /// The rest of the request. Listed positions are ascending, and taken from the end.
     pending: VecDeque<(ChannelNumber, MessageSelection)>,

@@ -16,7 +16,7 @@ use crate::record::{EntryStamp, Record as _, TailRecord, key_part};
 use crate::view::View;
 
 /// One page of a poll.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PushPoll {
     since: u64,
     until: u64,

@@ -20,7 +20,7 @@ const CHANNEL_BYTES: usize = 64;
 const HIDDEN_BYTES: usize = 10;
 
 /// The reply to a [`RecipientsRequest`], without activity and local times, which are not part of the state.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PushRecipients<'a> {
     request: &'a RecipientsRequest,
     channels: BTreeSet<ChannelNumber>,
