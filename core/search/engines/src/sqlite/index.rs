@@ -18,8 +18,6 @@ const PAGE_BYTES: u64 = 4096;
 const TRIM_ROWS_MAX: usize = 1_000;
 /// The postings that a write sorts in memory.
 const BUFFERED_POSTINGS_MAX: usize = 48 * 1024;
-/// More than a write uses.
-const CACHED_STATEMENTS: usize = 24;
 /// The pages in the WAL that are worth a checkpoint's fsyncs.
 const CHECKPOINT_PAGES_MIN: i64 = 32;
 
@@ -54,7 +52,6 @@ pub(super) fn create(db: Connection) -> rusqlite::Result<Connection> {
 
 /// Returns whether the file has this format. Only checkpoints fsync, so a power failure may undo the last transactions, but each as a whole.
 pub(super) fn configure(db: &Connection) -> rusqlite::Result<bool> {
-    db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
     db.execute_batch(&format!(
         "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY;
          PRAGMA cache_size = -{CACHE_KIB}; PRAGMA journal_size_limit = 4194304;"

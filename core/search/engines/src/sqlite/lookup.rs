@@ -99,7 +99,7 @@ impl<'a> Search<'a> {
             if self
                 .phrases
                 .iter()
-                .all(|phrase| is_phrase(&self.clauses[phrase.clone()], key))
+                .all(|phrase| is_phrase(&mut self.clauses[phrase.clone()], key))
             {
                 self.offer(key.document)?;
             }
@@ -139,7 +139,7 @@ struct Clause {
     /// Ascending.
     terms: BTreeSet<Vec<u8>>,
     is_prefix: bool,
-    /// All postings from the last seek until `window_end`, sorted.
+    /// All postings from the last seek until `window_end`. They are in descending order, so a seek pops them.
     window: Vec<Posting>,
     window_end: Key,
     window_size: usize,
@@ -164,8 +164,11 @@ impl Clause {
         range: Range<Key>,
     ) -> rusqlite::Result<Option<Key>> {
         loop {
-            if let Some(posting) = self.postings_from(range.start).first() {
-                return Ok(Some(posting.key).filter(|key| *key < range.end));
+            while let Some(&Posting { key, .. }) = self.window.last() {
+                if key >= range.start {
+                    return Ok((key < range.end).then_some(key));
+                }
+                self.window.pop();
             }
             let start = range.start.max(self.window_end);
             if start >= range.end {
@@ -210,30 +213,42 @@ impl Clause {
         }
         self.window.retain(|posting| posting.key < self.window_end);
         self.window.sort_unstable();
+        self.window.reverse();
         self.window_size = WINDOW_MAX.min(self.window_size * 2);
         Ok(())
     }
 
-    fn postings_from(&self, key: Key) -> &[Posting] {
-        &self.window[self.window.partition_point(|posting| posting.key < key)..]
+    /// Drops the postings before a position in the document of the last seek, and returns the next position in it.
+    fn seek_position(&mut self, key: Key, position: u32) -> Option<u32> {
+        loop {
+            let posting = self.window.last()?;
+            if posting.key != key {
+                return None;
+            } else if posting.position >= position {
+                return Some(posting.position);
+            }
+            self.window.pop();
+        }
     }
 }
 
 /// Whether a document that is in all clauses has their terms in a row.
-fn is_phrase(clauses: &[Clause], key: Key) -> bool {
-    let Some((first, rest)) = clauses.split_first() else {
+fn is_phrase(clauses: &mut [Clause], key: Key) -> bool {
+    let mut start: u32 = 0;
+    'join: loop {
+        for (clause, offset) in clauses.iter_mut().zip(0..) {
+            let wanted = start.saturating_add(offset);
+            match clause.seek_position(key, wanted) {
+                None => return false,
+                Some(found) if found == wanted => {}
+                Some(found) => {
+                    start = found - offset;
+                    continue 'join;
+                }
+            }
+        }
         return true;
-    };
-    let mut starts = first
-        .postings_from(key)
-        .iter()
-        .take_while(|start| start.key == key);
-    starts.any(|start| {
-        rest.iter().zip(1..).all(|(clause, offset)| {
-            let position = start.position.saturating_add(offset);
-            clause.window.binary_search(&Posting { key, position }).is_ok()
-        })
-    })
+    }
 }
 
 const fn first_key(age: i64) -> Key {
