@@ -409,6 +409,17 @@ pub(super) async fn open_store(config: &CoreConfig, settings: &CoreSettings) -> 
         map_bytes: config.map_bytes(&settings.storage),
     };
     let opening = tokio::task::spawn_blocking(move || NodeStore::open(&dir, &options)).await;
+    // LMDB enlarges a map to its file, but the node would then stop at one of its first writes.
+    if let (Ok(Ok(store)), Some(map_bytes)) = (&opening, settings.storage.map_bytes)
+        && let Some(space) = *store.metrics().space.lock()
+        && space.used > map_bytes
+    {
+        let reason = format!(
+            "storage.map_bytes is {map_bytes}, but the store already has {} bytes; raise or unset it",
+            space.used
+        );
+        return Err(CoreError::Config(reason));
+    }
     match opening {
         Ok(opened) => opened.map_err(|error| CoreError::store(&config.data, error)),
         Err(error) => Err(CoreError::Store {

@@ -26,8 +26,7 @@ const HEADROOM_MAX: usize = 32 << 40;
 const ADDRESS_SPACE_DIVISOR: usize = 4;
 
 /// The reason of a store whose map is full.
-pub(super) const FULL: &str =
-    "the store has reached the size of its memory map; raise storage.map_bytes and start this node again";
+pub(super) const FULL: &str = "the store has reached the size of its memory map; raise storage.map_bytes, or ulimit -v if it is unset, and start this node again";
 
 /// Opens an environment for writing, with a map of `map_bytes` or of [`MAP_AUTO`].
 pub(super) fn open(data: &Path, map_bytes: usize) -> Result<Env<WithoutTls>, OpenError> {
