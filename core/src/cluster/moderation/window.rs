@@ -81,7 +81,7 @@ pub(super) struct Window {
     baseline: Option<Duration>,
     /// The smoothed time between verdicts under load.
     spacing: Duration,
-    retries: RetryPacer,
+    pub retries: RetryPacer,
     last_verdict: Option<Instant>,
     last_overlap: Option<Instant>,
     last_full: Option<Instant>,

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tokio::time::Instant;
 
 /// Retries are invited at this multiple of the throughput, so that an underestimate does not leave the resource idle.
@@ -19,9 +20,20 @@ const DELAY_MAX: Duration = Duration::from_secs(10);
 pub struct RetryPacer {
     /// The cost of the refused requests that were not due yet, at the time of the last refusal.
     last: Option<(f64, Instant)>,
+    /// The seed of the next jitter, if it is to be reproducible.
+    seed: Option<u64>,
 }
 
 impl RetryPacer {
+    /// A pacer whose jitter is the same in every run.
+    #[doc(hidden)]
+    pub fn seeded(seed: u64) -> Self {
+        Self {
+            last: None,
+            seed: Some(seed),
+        }
+    }
+
     /// Adds a request to the backlog, and returns its delay, with jitter.
     pub fn refuse(&mut self, cost: usize, rate: f64, now: Instant) -> Duration {
         let drain = drain_rate(rate);
@@ -29,7 +41,14 @@ impl RetryPacer {
         let backlog = (self.backlog(rate, now) + cost as f64).min(max);
         self.last = Some((backlog, now));
         let delay = DELAY_MIN + Duration::from_secs_f64(backlog / drain);
-        delay.mul_f64(rand::rng().random_range(0.5..1.0))
+        let jitter = match &mut self.seed {
+            Some(seed) => {
+                *seed = seed.wrapping_add(1);
+                StdRng::seed_from_u64(*seed).random_range(0.5..1.0)
+            }
+            None => rand::rng().random_range(0.5..1.0),
+        };
+        delay.mul_f64(jitter)
     }
 
     pub(super) fn backlog(&self, rate: f64, now: Instant) -> f64 {

@@ -6,6 +6,7 @@ use prometheus_client::registry::Registry;
 use throng_protocol::cluster::moderation::Content;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
 use throng_protocol::model::Mentions;
+use throng_transport::RetryPacer;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -58,7 +59,7 @@ impl Nodes {
             room: Arc::new(Semaphore::new(room)),
             overflow,
         });
-        let node = |_| {
+        let node = |number: usize| {
             let hooks = Arc::new(Hooks::default());
             hooks.client.set(Arc::clone(&receiver)).unwrap();
             let hook = LoadedHook::new(Hook {
@@ -69,6 +70,7 @@ impl Nodes {
                 fails_open: true,
                 reviews_names: false,
             });
+            hook.window.lock().retries = RetryPacer::seeded((number as u64) << 32);
             (hooks, Arc::new(hook), Counters::default())
         };
         Self((0..count).map(node).collect())
