@@ -18,7 +18,7 @@ use throng_raft_store::store::{DeferredBatch, Limit, OnDurable, Reads, Records, 
 use throng_raft_store::{Batch, HeedStore, NodeStore, Store, StoreFailure, StoreMetrics, Table};
 use tokio::sync::watch;
 
-use crate::support::{TestCluster, TestPeer, code_of, page, rebind, until, until_async};
+use crate::support::{TestCluster, TestPeer, code_of, follow, page, rebind, until, until_async};
 
 /// The text of a message whose page hangs, and of one whose page is never cached.
 const HUNG: &str = "on a page that hangs";
@@ -200,7 +200,7 @@ async fn while_history_reads_block_their_shard_acks_sends_and_serves_other_reads
 
     // A feed that starts at the hung page delays no other channel of its lane.
     let mut feed = edge.feed(leader).await;
-    feed.follow(&hall, 0).await;
+    feed.send(&follow(&hall, 1, 0)).await;
     until("the feed blocks", || blocked_threads() > 1).await;
     feed.follow(&bar, 3).await;
     edge.append(&bar, &bar_grant, 4, "live").await.unwrap();
@@ -233,4 +233,5 @@ async fn while_history_reads_block_their_shard_acks_sends_and_serves_other_reads
         panic!("the blocked read has failed")
     };
     assert_eq!(page.entries[0].body, HUNG);
+    assert!(matches!(feed.next().await, Some(FeedEvent::Opened { channel, .. }) if channel == hall.number));
 }
