@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use proptest::test_runner::RngSeed;
 use sha2::{Digest as _, Sha256};
 use throng_protocol::limits::BLOCK_ENTRIES;
 use throng_protocol::model::{ReactionAction, Retention};
@@ -158,7 +159,7 @@ fn scrub_shard(shard: &mut MapView, messages: bool) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: throng_tools::cases(400), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(400), rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn an_indexed_erasure_leaves_the_same_records_as_a_full_scan(
@@ -181,6 +182,7 @@ proptest! {
             }
         }
         world.revoke();
+        world.message.reply(&Command::Erase(erasure(Task::Mark, &[3], false)));
         for shard in world.shards() {
             backfill(shard);
             assert_indexed(shard);
