@@ -41,8 +41,8 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     );
     assert_eq!(
         text.lines().count(),
-        8,
-        "a summary, a line per process, the cluster id and the versions: {text}"
+        11,
+        "a summary, a line per process, the sizes of each plane's shards, the cluster id and the versions: {text}"
     );
     metrics::check_all(&all);
     let log = dir.path().join("logs/core-3.log");
