@@ -60,10 +60,7 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
 
 /// One row per shard, followed by the roles and the changes in progress.
 pub fn table(report: &ShardsReport) -> String {
-    let mut lines = vec![format!(
-        "{:<6} {:<11} {:<8} {:<10} nodes",
-        "shard", "plane", "leader", "size"
-    )];
+    let mut lines = vec![format!("{:<6} {:<11} {:<8} nodes", "shard", "plane", "leader")];
     for shard in &report.map.shards {
         let leader = report.voters.get(&shard.id).and_then(|voters| voters.first());
         let leader = leader.map_or_else(|| "none".to_owned(), |node| format!("core-{node}"));
@@ -75,11 +72,11 @@ pub fn table(report: &ShardsReport) -> String {
         let pool = report.placement.pools.get(&shard.id);
         let pool = pool.map(|pool| format!(" (pool {pool})")).unwrap_or_default();
         lines.push(format!(
-            "{:<6} {:<11} {leader:<8} {:<10} {}{pool}{}{closed}",
+            "{:<6} {:<11} {leader:<8} {}{pool}{closed} (size {}){}",
             shard.id.0,
             names::plane(shard.plane),
-            size(report.sizes.bytes.get(&shard.id).copied()),
             names::nodes(&shard.voters),
+            size(report.sizes.bytes.get(&shard.id).copied()),
             full_suffix(report, shard.id)
         ));
     }

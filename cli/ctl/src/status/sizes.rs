@@ -71,6 +71,10 @@ mod tests {
         assert_eq!(lines(&report), ["message shards  101: 1.5 GiB (full)"]);
         let bytes: Vec<_> = json(&report).iter().map(|shard| shard.bytes).collect();
         assert_eq!(bytes, [None, None, Some(3 << 29)]);
-        assert!(show::table(&report).contains("management  core-1   unknown"));
+        let table = show::table(&report);
+        let rows: Vec<&str> = table.lines().collect();
+        assert_eq!(rows[0], "shard  plane       leader   nodes");
+        assert!(rows[2].ends_with(" (size unknown)"), "{table}");
+        assert!(rows[3].ends_with(" (size 1.5 GiB) (full)"), "{table}");
     }
 }
