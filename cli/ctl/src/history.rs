@@ -61,7 +61,7 @@ pub struct ImportArgs {
     /// Where to write refused lines; the default for history.jsonl is history.refused.jsonl
     #[arg(long, value_name = "FILE")]
     refused: Option<PathBuf>,
-    /// How long a failing request is retried, such as 30s or 10m
+    /// How long a failing request is retried, such as 30s or 10m; an overloaded cluster is awaited without limit
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = datetime::parse_duration)]
     patience: Duration,
     /// Print the result as one JSON object
@@ -78,7 +78,7 @@ pub async fn run(command: HistoryCommand) -> Result<Exit, Failure> {
         None => import(&args, None).await?,
         Some(dir) => {
             let file = ClusterFile::read(dir)?;
-            let client = Client::open(&file, args.patience).await?;
+            let client = Client::open(&file, args.patience).await?.waiting_out_overload();
             diagnosis::with_diagnosis(&file, Box::pin(import(&args, Some(&client)))).await?
         }
     };

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use hyper::Method;
+use rustix::process::Pid;
 use serde::Serialize;
 use serde_json::{Value, json};
 use throng_harness::api::Api;
@@ -20,13 +21,17 @@ use crate::ctl::{self, Ctl};
 use crate::deployment::eventually;
 use crate::process::{Binary, Running, log_file, memory_bytes, serve};
 use crate::relay::Relay;
-use crate::{PATIENCE, progress};
+use crate::{PATIENCE, progress, throttle};
 
 const IMPORT_S_MAX: f64 = 60.0;
 
 /// How much longer per message the scaled import may take.
 const SLOWDOWN_MAX: f64 = 1.2;
 const MEMORY_RATIO_MAX: f64 = 2.0;
+
+/// The tool's CPU time over that of a single core node, in an import of at least [`CPU_MESSAGES_MIN`] messages.
+const CPU_RATIO_MAX: f64 = 3.0;
+const CPU_MESSAGES_MIN: usize = 100_000;
 
 /// The interval at which a running import is observed.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -36,7 +41,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 pub struct Orders {
     pub binary: Binary,
     pub trace: PathBuf,
-    /// Whether the time limit of the clean import applies.
+    /// Whether the limits on the duration and the CPU time of an import apply.
     pub timed: bool,
     /// Also imports this many copies of each message into another cluster.
     pub scale: Option<u16>,
@@ -73,6 +78,8 @@ struct Import {
     seconds: f64,
     /// The tool's peak resident memory; 0 without `/proc`.
     peak_bytes: f64,
+    /// The tool's CPU time at its last observation; 0 except on Linux.
+    cpu_s: f64,
 }
 
 /// Runs the checks. An error means that the trace is unreadable, or that a cluster could not be set up.
@@ -96,6 +103,12 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     report.note("round_trip", round_trip);
     first.up.close(PATIENCE)?;
     stage.up.close(PATIENCE)?;
+    if orders.timed {
+        let mut stage = Stage::start(orders, &dir.join("cpu"), "--core-nodes=1")?;
+        let cpu = stage.cpu(&trace, &mut report).await;
+        report.note("cpu", cpu);
+        stage.up.close(PATIENCE)?;
+    }
     if let Some(copies) = orders.scale {
         let mut stage = Stage::watched(orders, &dir.join("scaled"), &relay).await?;
         let scaled = stage.scaled(&trace, copies, &mut report).await;
@@ -104,6 +117,10 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     }
     crate::clean_up(&dir, report.violations.is_empty())?;
     Ok(report)
+}
+
+fn cpu_s(pid: u32) -> Option<f64> {
+    throttle::cpu_s(Pid::from_raw(pid.try_into().ok()?)?)
 }
 
 impl Report {
@@ -168,10 +185,11 @@ impl Stage {
         let (file, began) = (file.to_string_lossy(), Instant::now());
         let args = ["history", "import", &file, "--json"];
         let tool = self.ctl.spawn(&[&args[..], flags].concat())?;
-        let (pid, mut peak) = (tool.id().context("no pid")?, 0);
+        let (pid, mut peak, mut spent) = (tool.id().context("no pid")?, 0, 0.0);
         let mut ended = Box::pin(tool.wait_with_output());
         let output = loop {
             peak = memory_bytes(pid, "VmHWM:").unwrap_or(peak);
+            spent = cpu_s(pid).unwrap_or(spent);
             if let Ok(output) = tokio::time::timeout(SAMPLE_INTERVAL, &mut ended).await {
                 break output?;
             }
@@ -182,6 +200,7 @@ impl Stage {
             imported: report["imported"].as_u64().context("no `imported`")?,
             seconds: began.elapsed().as_secs_f64(),
             peak_bytes: peak as f64,
+            cpu_s: spent,
         })
     }
 

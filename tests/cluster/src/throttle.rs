@@ -158,7 +158,7 @@ fn enforce(
     unsafe_code,
     reason = "rustix cannot read another process's CPU clock, and /proc counts in steps of 10 ms"
 )]
-fn cpu_s(pid: Pid) -> Option<f64> {
+pub(crate) fn cpu_s(pid: Pid) -> Option<f64> {
     unsafe extern "C" {
         fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_int;
     }

@@ -93,6 +93,24 @@ impl Backoff {
             next: BACKOFF_MIN,
         }
     }
+
+    /// The next pause, with jitter.
+    fn pause(&mut self) -> Duration {
+        let pause = self.next.mul_f64(0.5 + rand::random::<f64>() / 2.0);
+        self.next = (self.next * 2).min(BACKOFF_MAX);
+        pause
+    }
+
+    /// The next pause, of at least `wait`, however long the operation has lasted. The patience starts anew after it.
+    fn pause_for_backpressure(&mut self, now: Instant, wait: Duration) -> Duration {
+        let pause = self.pause().max(wait);
+        self.started = now + pause;
+        pause
+    }
+
+    fn patience_left(&self, now: Instant, patience: Duration) -> Duration {
+        patience.saturating_sub(now.saturating_duration_since(self.started))
+    }
 }
 
 /// Escapes a path segment or a query value.
@@ -107,6 +125,7 @@ pub struct Client<'a> {
     /// The prefix of relative routes.
     group_path: String,
     timeout: Duration,
+    waits_out_overload: bool,
     /// At most one connection per concurrent request.
     idle: RefCell<Vec<Connection>>,
     /// Connections opened so far. Each starts at the next address.
@@ -130,10 +149,17 @@ impl<'a> Client<'a> {
             file,
             group_path: String::new(),
             timeout,
+            waits_out_overload: false,
             idle: RefCell::new(vec![connection]),
             opened: Cell::new(1),
             last_note: Cell::new(Instant::now()),
         })
+    }
+
+    /// Treats `overloaded` as backpressure: it is retried for as long as it lasts, and uses up no patience.
+    pub fn waiting_out_overload(mut self) -> Self {
+        self.waits_out_overload = true;
+        self
     }
 
     /// The page of members that follows a cursor.
@@ -204,8 +230,13 @@ impl<'a> Client<'a> {
                     if !refusal.error["retryable"].as_bool().unwrap_or(is_transient) {
                         return Ok(Err(refusal));
                     }
-                    let wait_ms = refusal.error["retry_after_ms"].as_u64().unwrap_or(0);
-                    (refusal.failure, Duration::from_millis(wait_ms))
+                    let wait = Duration::from_millis(refusal.error["retry_after_ms"].as_u64().unwrap_or(0));
+                    if self.waits_out_overload && refusal.name() == "overloaded" {
+                        self.note_retry(&refusal.failure);
+                        sleep(backoff.pause_for_backpressure(Instant::now(), wait)).await;
+                        continue;
+                    }
+                    (refusal.failure, wait)
                 }
                 Err(failure) if failure.exit == Exit::Usage => return Err(failure),
                 Err(failure) => (failure, Duration::ZERO),
@@ -221,7 +252,7 @@ impl<'a> Client<'a> {
         failure: Failure,
         wait: Duration,
     ) -> Result<(), Failure> {
-        let left = self.timeout.saturating_sub(backoff.started.elapsed());
+        let left = backoff.patience_left(Instant::now(), self.timeout);
         if left.is_zero() {
             let message = format!(
                 "a request made no progress for {}",
@@ -230,14 +261,16 @@ impl<'a> Client<'a> {
             let next = "check `throng ctl status`, then run the command again; that is safe";
             return Err(Failure::new(message, failure.place, next).with_cause(failure.what));
         }
+        self.note_retry(&failure);
+        sleep(backoff.pause().max(wait).min(left)).await;
+        Ok(())
+    }
+
+    fn note_retry(&self, failure: &Failure) {
         if self.last_note.get().elapsed() >= NOTE_INTERVAL {
             self.last_note.set(Instant::now());
             output::note(format_args!("retrying: {}", failure.what));
         }
-        let jitter = 0.5 + rand::random::<f64>() / 2.0;
-        sleep(backoff.next.mul_f64(jitter).max(wait).min(left)).await;
-        backoff.next = (backoff.next * 2).min(BACKOFF_MAX);
-        Ok(())
     }
 
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), Failure> {
@@ -286,5 +319,24 @@ fn classify(status: StatusCode, response: &[u8], path: &str) -> Result<Refusal, 
             error,
             failure,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backpressure_backs_off_and_uses_up_no_patience() {
+        let (mut backoff, patience) = (Backoff::start(), Duration::from_secs(1));
+        let mut now = backoff.started;
+        for attempt in 0..20 {
+            let pause = backoff.pause_for_backpressure(now, BACKOFF_MIN);
+            let least = if attempt < 6 { BACKOFF_MIN } else { BACKOFF_MAX / 2 };
+            assert!((least..=BACKOFF_MAX).contains(&pause), "{attempt}: {pause:?}");
+            now += pause;
+            assert_eq!(backoff.patience_left(now, patience), patience);
+        }
+        assert!(backoff.patience_left(now + patience, patience).is_zero());
     }
 }

@@ -1,17 +1,19 @@
 //! Turns a channel's next staged messages into a request, with places instead of source ids.
 
 use std::collections::BTreeMap;
+use std::mem::take;
+use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::import::{BATCH_BYTES_MAX, MESSAGES_MAX};
+use throng_protocol::ids::{ChannelId, UserId};
 use throng_protocol::limits::PINS_MAX;
 
 use super::files::Files;
-use super::format;
-use super::stage::{self, Stage};
-use super::structure::{items, text};
+use super::format::{self, Mentions, Message, is_default};
+use super::stage::{self, Pending, Stage};
 
 /// Room for a request's own fields, for the places and option names of a message, and for one attachment.
 pub const RESERVE_BYTES: usize = 1024;
@@ -45,25 +47,62 @@ pub struct LoggedMessage {
     pub is_pinned: bool,
 }
 
+#[derive(Debug)]
+pub struct Planned {
+    pub line: u64,
+    pub logged: LoggedMessage,
+    /// Its object in the request, without attachments.
+    pub json: String,
+    pub files: Vec<Value>,
+}
+
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// Each with its line, and its JSON for the request, in which `files` is still to be replaced.
-    pub messages: Vec<(u64, LoggedMessage, Value)>,
+    pub messages: Vec<Planned>,
     pub seqs: u64,
     /// The time of the message that has ended the batch, and the line of another channel's message that it quotes.
     pub blocked_on: Option<(u64, u64)>,
 }
 
-/// The time and line of a channel's next staged message, and its JSON. Each of the two queries is one seek in the index.
-pub fn next(stage: &Stage, channel: u64, after: (u64, u64)) -> Result<Option<(u64, u64, String)>, Failure> {
-    let equal = "SELECT at_ms, line, json FROM messages WHERE channel = ? AND at_ms = ? AND line > ?
-        ORDER BY line LIMIT 1";
-    let later = "SELECT at_ms, line, json FROM messages WHERE channel = ? AND at_ms > ?
-        ORDER BY at_ms, line LIMIT 1";
-    match stage.row(equal, (channel, after.0, after.1))? {
-        None => stage.row(later, (channel, after.0)),
-        row => Ok(row),
-    }
+/// The message options of the Server API.
+#[derive(Default, PartialEq, Serialize)]
+struct Qualities {
+    #[serde(skip_serializing_if = "is_default")]
+    content_type: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    quote: Option<Quoted>,
+    #[serde(skip_serializing_if = "is_default")]
+    mentions: Mentions,
+    #[serde(skip_serializing_if = "is_default")]
+    targets: Vec<UserId>,
+}
+
+#[derive(PartialEq, Serialize)]
+struct Quoted {
+    #[serde(skip_serializing_if = "is_default")]
+    channel: Option<ChannelId>,
+    place: String,
+}
+
+/// A batch in the making.
+struct Planner<'a> {
+    stage: &'a Stage,
+    files: &'a Files,
+    channel: u64,
+    log: &'a Log,
+    is_forced: bool,
+    batch: Batch,
+    /// The index of each message in the batch, by its hash.
+    indexes: BTreeMap<i64, usize>,
+    bytes: usize,
+    uploads: usize,
+    pins: usize,
+}
+
+/// Adds a field to the JSON of an object that has at least one.
+pub fn add_field(object: &mut String, name: &str, json: &str) {
+    object.pop();
+    object.extend([",\"", name, "\":", json, "}"]);
 }
 
 /// Counts an omission once, however often its batch is planned.
@@ -84,115 +123,146 @@ pub fn plan(
     log: &Log,
     is_forced: bool,
 ) -> Result<Batch, Failure> {
-    let mut batch = Batch::default();
-    let mut planned = BTreeMap::<i64, (String, Option<String>)>::new();
-    let mut after = (0, 0);
-    let mut bytes = RESERVE_BYTES;
-    let mut uploads = 0;
-    let mut pins = log.pins;
-    while batch.messages.len() < MESSAGES_MAX
-        && uploads < FILES_MAX
-        && let Some((at_ms, line, staged)) = next(stage, channel, after)?
-    {
-        let json = stage::value(&staged);
-        let attached = items(&json["files"]);
-        bytes += staged.len() + RESERVE_BYTES * (1 + attached.len());
-        if bytes > BATCH_BYTES_MAX && !batch.messages.is_empty() {
-            break;
+    let mut planner = Planner {
+        stage,
+        files,
+        channel,
+        log,
+        is_forced,
+        batch: Batch::default(),
+        indexes: BTreeMap::new(),
+        bytes: RESERVE_BYTES,
+        uploads: 0,
+        pins: log.pins,
+    };
+    stage.each_pending(channel, &mut |pending| planner.offer(pending))?;
+    Ok(planner.batch)
+}
+
+impl Planner<'_> {
+    /// Adds a message, unless it is too large or must wait. Breaks if the batch is complete.
+    fn offer(&mut self, pending: Pending<'_>) -> Result<ControlFlow<()>, Failure> {
+        let message = Message::from_json(pending.json);
+        let is_first = self.batch.messages.is_empty();
+        self.bytes += pending.json.len() + RESERVE_BYTES * (1 + message.files.len());
+        if self.bytes > BATCH_BYTES_MAX && !is_first {
+            return Ok(ControlFlow::Break(()));
         }
-        let find = |channel_id: u64, id: &Value| match planned
-            .get(&stage::hash(id))
-            .filter(|_| channel_id == channel)
-        {
-            Some(entry) => Ok(Some(entry.clone())),
-            None => stage.row(
-                "SELECT place, root FROM stored WHERE channel = ? AND hash = ? AND at_ms <= ?",
-                (channel_id, stage::hash(id), at_ms),
-            ),
-        };
-        let mut quote = None;
-        if let Some(source_quote) = json.get("quote") {
-            let other = source_quote.get("channel");
-            let channel_id =
-                other.map_or(Ok(channel), |name| stage.channel(false, &json["group"], name, 0))?;
-            quote = find(channel_id, &source_quote["id"])?
-                .map(|(position, _)| json!({ "channel": other, "place": position }));
-            if quote.is_none() {
-                let sql = "SELECT line FROM messages WHERE channel = ? AND hash = ? AND at_ms <= ?";
-                let awaited = stage.number(sql, (channel_id, stage::hash(&source_quote["id"]), at_ms))?;
-                if awaited > 0 && channel_id != channel && !(is_forced && batch.messages.is_empty()) {
-                    batch.blocked_on = Some((at_ms, awaited));
-                    break;
+        let mut quoted = None;
+        if let Some(quote) = &message.quote {
+            let channel = match &quote.channel {
+                Some(name) => self
+                    .stage
+                    .channel(false, message.channel_key().0, name.as_str(), 0)?,
+                None => self.channel,
+            };
+            let hash = stage::hash(&quote.id);
+            if let Some((place, _)) = self.find(channel, hash, pending.at_ms)? {
+                quoted = Some(Quoted {
+                    channel: quote.channel.clone(),
+                    place,
+                });
+            } else {
+                let sql = "SELECT line FROM messages WHERE channel = ? AND hash = ? AND at_ms <= ? AND place IS NULL";
+                let awaited = self.stage.number(sql, (channel, hash, pending.at_ms))?;
+                if awaited > 0 && channel != self.channel && !(self.is_forced && is_first) {
+                    self.batch.blocked_on = Some((pending.at_ms, awaited));
+                    return Ok(ControlFlow::Break(()));
                 }
+                omit(self.stage, pending.line, "quote", 0)?;
             }
         }
-        let root = json.get("thread").map(|id| find(channel, id)).transpose()?;
-        let root = root.flatten().and_then(|(_, root)| root);
-        let is_pinned = json["pinned_ms"].is_u64() && pins < PINS_MAX;
-        let request = request(&json, quote, root.as_deref(), is_pinned);
-        count_omissions(stage, files, line, &json, &request)?;
-        let position = format!("{}-{}", log.epoch, log.head + batch.seqs + 1);
+        self.add(pending, message, quoted)?;
+        let is_full = self.batch.messages.len() >= MESSAGES_MAX || self.uploads >= FILES_MAX;
+        Ok(if is_full {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        })
+    }
+
+    /// The place and the root of a message that is stored or in this batch, and not later than `at_ms`.
+    fn find(&self, channel: u64, hash: i64, at_ms: u64) -> Result<Option<(String, Option<String>)>, Failure> {
+        if let Some(&index) = self.indexes.get(&hash).filter(|_| channel == self.channel) {
+            let logged = &self.batch.messages[index].logged;
+            return Ok(Some((logged.position.clone(), logged.root.clone())));
+        }
+        let sql = "SELECT place, root FROM messages WHERE channel = ?1 AND hash = ?2 AND at_ms <= ?3 AND place NOT NULL
+            UNION ALL SELECT place, root FROM stored WHERE channel = ?1 AND hash = ?2 AND at_ms <= ?3";
+        self.stage.row(sql, (channel, hash, at_ms))
+    }
+
+    /// Resolves a message's thread, pin and files, and gives it the next place.
+    fn add(
+        &mut self,
+        pending: Pending<'_>,
+        mut message: Message,
+        quoted: Option<Quoted>,
+    ) -> Result<(), Failure> {
+        let Pending {
+            at_ms, line, hash, ..
+        } = pending;
+        if let Some(id) = message.thread.take() {
+            message.thread = self
+                .find(self.channel, stage::hash(&id), at_ms)?
+                .and_then(|(_, root)| root);
+            if message.thread.is_none() {
+                omit(self.stage, line, "thread", 0)?;
+            }
+        }
+        if message.pinned_ms.take_if(|_| self.pins >= PINS_MAX).is_some() {
+            omit(self.stage, line, "pinned_ms", 0)?;
+        }
+        let mut files = Vec::new();
+        for (item, file) in take(&mut message.files).iter().enumerate() {
+            if !self.files.can_upload(&file.path) {
+                omit(self.stage, line, "file", item)?;
+            }
+            files.push(format::compact(file));
+        }
+        let position = format!("{}-{}", self.log.epoch, self.log.head + self.batch.seqs + 1);
         // A reply is followed by the publication of its root's summary.
-        batch.seqs += 1 + u64::from(root.is_some() && json["hole"].is_null());
-        let hash = stage::hash(&json["id"]);
-        let root = root.or_else(|| json["targets"].is_null().then(|| position.clone()));
-        planned.insert(hash, (position.clone(), root.clone()));
-        batch.messages.push((
+        self.batch.seqs += 1 + u64::from(message.thread.is_some() && message.hole.is_none());
+        let root = message
+            .thread
+            .clone()
+            .or_else(|| message.targets.is_empty().then(|| position.clone()));
+        let is_pinned = message.pinned_ms.is_some();
+        self.uploads += files.len();
+        self.pins += usize::from(is_pinned);
+        self.indexes.insert(hash, self.batch.messages.len());
+        let logged = LoggedMessage {
+            hash,
+            at_ms,
+            position,
+            root,
+            is_pinned,
+        };
+        let json = request(message, quoted);
+        self.batch.messages.push(Planned {
             line,
-            LoggedMessage {
-                hash,
-                at_ms,
-                position,
-                root,
-                is_pinned,
-            },
-            request,
-        ));
-        after = (at_ms, line);
-        uploads += attached.len();
-        pins += usize::from(is_pinned);
+            logged,
+            json,
+            files,
+        });
+        Ok(())
     }
-    Ok(batch)
 }
 
-fn count_omissions(
-    stage: &Stage,
-    files: &Files,
-    line: u64,
-    source: &Value,
-    sent: &Value,
-) -> Result<(), Failure> {
-    for (key, sent) in [
-        ("quote", &sent["qualities"]),
-        ("thread", sent),
-        ("pinned_ms", sent),
-    ] {
-        if !source[key].is_null() && sent[key].is_null() {
-            omit(stage, line, key, 0)?;
-        }
+/// The import route has the fields of the file, except that the path names the channel and that the options are nested.
+fn request(mut message: Message, quote: Option<Quoted>) -> String {
+    let qualities = Qualities {
+        content_type: message.content_type.take(),
+        quote,
+        mentions: take(&mut message.mentions),
+        targets: take(&mut message.targets),
+    };
+    (message.group, message.channel, message.direct, message.quote) = (None, None, None, None);
+    message.also_in_channel &= message.thread.is_some();
+    let mut json = message.to_json();
+    if !is_default(&qualities) {
+        let qualities = serde_json::to_string(&qualities).expect("all keys are strings");
+        add_field(&mut json, "qualities", &qualities);
     }
-    for (item, file) in items(&source["files"]).iter().enumerate() {
-        if !files.can_upload(text(&file["path"])) {
-            omit(stage, line, "file", item)?;
-        }
-    }
-    Ok(())
-}
-
-fn request(json: &Value, quote: Option<Value>, root: Option<&str>, is_pinned: bool) -> Value {
-    let mut request = json!({
-        "qualities": {
-            "content_type": json["content_type"],
-            "quote": quote,
-            "mentions": json["mentions"],
-            "targets": json["targets"],
-        },
-        "thread": root,
-        "pinned_ms": is_pinned.then_some(&json["pinned_ms"]),
-        "also_in_channel": root.is_some() && json["also_in_channel"] == true,
-    });
-    for key in "id at_ms sender text body expansion edited_ms reactions hole files".split(' ') {
-        request[key] = json[key].clone();
-    }
-    format::compact(&request)
+    json
 }

@@ -4,6 +4,7 @@ use std::path::{Component, Path};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
 use throng_admin::datetime;
 use throng_protocol::cluster::import::{BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage, TIME_MS_MIN};
 use throng_protocol::ids::{FileId, Position, UserId};
@@ -13,8 +14,18 @@ use throng_protocol::profile::Field;
 use super::batch::RESERVE_BYTES;
 use super::format::{self, Channel, Group, Hole, Line, Message};
 
-/// Returns the line in its canonical form: with `at_ms`, and with the users of a direct chat sorted.
-pub fn canonicalize(mut line: Line) -> Result<Line, String> {
+/// A valid line in its canonical form: with `at_ms`, and with the users of a direct chat sorted.
+#[derive(Debug)]
+pub enum Valid {
+    Structure(Value),
+    /// With its JSON.
+    Message(Box<Message>, String),
+}
+
+pub fn canonicalize(mut line: Line) -> Result<Valid, String> {
+    if let Line::Message(mut message) = line {
+        return check_message(&mut message).map(|json| Valid::Message(message, json));
+    }
     let text = |field: Field, value: &Option<String>| {
         field
             .check(value.as_deref().unwrap_or_default())
@@ -34,15 +45,14 @@ pub fn canonicalize(mut line: Line) -> Result<Line, String> {
             }
         }
         Line::Direct(direct) => sort_pair(&mut direct.users)?,
-        Line::Message(message) => check_message(message)?,
         // It would count as expired.
         Line::Ban(ban) => ensure(
             ban.until_ms.is_none_or(|ms| ms >= TIME_MS_MIN),
             "`until_ms` looks like seconds; give Unix milliseconds",
         )?,
-        Line::Member(_) | Line::UserGroup(_) | Line::Access(_) => {}
+        Line::Member(_) | Line::UserGroup(_) | Line::Access(_) | Line::Message(_) => {}
     }
-    Ok(line)
+    Ok(Valid::Structure(format::compact(&line)))
 }
 
 fn sort_pair(users: &mut [UserId; 2]) -> Result<(), String> {
@@ -54,7 +64,7 @@ fn ensure(ok: bool, reason: &str) -> Result<(), String> {
     ok.then_some(()).ok_or_else(|| reason.to_owned())
 }
 
-fn check_message(message: &mut Message) -> Result<(), String> {
+fn check_message(message: &mut Message) -> Result<String, String> {
     let quotes_elsewhere = message
         .quote
         .as_ref()
@@ -93,11 +103,13 @@ fn check_message(message: &mut Message) -> Result<(), String> {
     } else if message.body.is_none() {
         message.text.get_or_insert_default();
     }
-    let bytes = format::compact(&*message).to_string().len() + RESERVE_BYTES * (2 + message.files.len());
+    let json = message.to_json();
+    let bytes = json.len() + RESERVE_BYTES * (2 + message.files.len());
     ensure(
         bytes <= BATCH_BYTES_MAX,
         "the message is too large for a request of 1 MiB",
     )
+    .map(|()| json)
 }
 
 /// The message as the route will check it, with placeholders for its root and its uploads.

@@ -11,7 +11,7 @@ use throng_output::failure::Failure;
 use throng_protocol::cluster::{ERASED_NAME, NameDigest};
 use throng_protocol::ids::UserId;
 
-use super::format::compact;
+use super::format::{Message, compact};
 use super::stage::{self, Stage};
 use super::structure::{items, text};
 use crate::bulk::client::{Client, escape};
@@ -23,8 +23,8 @@ const DIGESTS_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TABLES: [&str; 2] = ["structure", "messages"];
 
-/// The fields that have a user or a list of users, as JSON pointers.
-const USER_FIELDS: &str = "/user /creator /users /direct /sender /targets /mentions/users";
+/// The fields of structure lines that have a user or a list of users.
+const USER_FIELDS: [&str; 3] = ["user", "creator", "users"];
 
 /// What the deletion of a message removes.
 const CONTENT_FIELDS: &str = "text body quote mentions expansion files reactions edited_ms pinned_ms";
@@ -45,13 +45,13 @@ pub async fn remove(stage: &Stage, client: &Client<'_>) -> Result<usize, Failure
         erased.extend(status?.map(|status| (user, status["messages"] == true)));
     }
     if !erased.is_empty() {
-        each_line(stage, |table, line, json| {
-            if !users(&json).any(|user| erased.contains_key(user)) {
+        each_line(stage, &mut |table, line, json, users| {
+            if !users.iter().any(|user| erased.contains_key(*user)) {
                 return Ok(());
             }
             let update = format!("UPDATE {table} SET json = ? WHERE line = ?");
             let delete = format!("DELETE FROM {table} WHERE line = ?");
-            match redact(json, &erased) {
+            match redact(stage::value(json), &erased) {
                 Some(json) => stage.run(&update, (json.to_string(), line)).map(drop),
                 None => stage.run(&delete, [line]).map(drop),
             }
@@ -75,36 +75,51 @@ async fn candidates(stage: &Stage, client: &Client<'_>) -> Result<BTreeSet<Strin
         .as_ref()
         .is_none_or(|(_, digests)| !digests.is_empty())
     {
-        each_line(stage, |_, _, json| {
-            names.extend(users(&json).filter(may_be_erased).map(str::to_owned));
+        each_line(stage, &mut |_, _, _, users| {
+            names.extend(users.iter().copied().filter(may_be_erased).map(str::to_owned));
             Ok(())
         })?;
     }
     Ok(names)
 }
 
-fn each_line(
-    stage: &Stage,
-    mut visit: impl FnMut(&str, u64, Value) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+/// Receives the table, the number, the JSON and the users of a staged line.
+type Visitor<'a> = dyn FnMut(&str, u64, &str, &[&str]) -> Result<(), Failure> + 'a;
+
+fn each_line(stage: &Stage, visit: &mut Visitor<'_>) -> Result<(), Failure> {
     for table in TABLES {
         let sql = format!("SELECT line, json FROM {table} WHERE line > ? ORDER BY line LIMIT 1");
         let mut after = 0_u64;
         while let Some((line, json)) = stage.row::<(u64, String)>(&sql, [after])? {
-            visit(table, line, stage::value(&json))?;
+            if table == "messages" {
+                visit(table, line, &json, &message_users(&Message::from_json(&json)))?;
+            } else {
+                visit(table, line, &json, &structure_users(&stage::value(&json)))?;
+            }
             after = line;
         }
     }
     Ok(())
 }
 
-fn users(json: &Value) -> impl Iterator<Item = &str> {
-    let fields = USER_FIELDS
-        .split(' ')
-        .filter_map(move |field| json.pointer(field));
-    fields
-        .flat_map(|field| items(field).iter().chain([field]))
-        .filter_map(Value::as_str)
+fn structure_users(json: &Value) -> Vec<&str> {
+    let fields = USER_FIELDS.iter().map(|field| &json[field]);
+    let users = fields.flat_map(|field| items(field).iter().chain([field]));
+    users.filter_map(Value::as_str).collect()
+}
+
+fn message_users(message: &Message) -> Vec<&str> {
+    let pair = message.direct.as_slice().as_flattened();
+    let mut users = Vec::new();
+    for list in [
+        pair,
+        message.sender.as_slice(),
+        &message.targets,
+        &message.mentions.users,
+    ] {
+        users.extend(list.iter().map(UserId::as_str));
+    }
+    users
 }
 
 /// A line as the erasures would have left it, if at all. A message keeps its id and time, so that references and reruns find it.

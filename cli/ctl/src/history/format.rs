@@ -9,7 +9,10 @@ use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId};
 /// The history file within a directory.
 pub const FILE_NAME: &str = "history.jsonl";
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The usual size of a message's JSON without its text.
+const FIELDS_BYTES: usize = 256;
+
+#[derive(Debug, Clone, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Line {
     User(User),
@@ -27,7 +30,7 @@ pub enum Line {
 /// Declares objects that refuse unknown fields by name.
 macro_rules! objects {
     ($($name:ident { $($(#[$attribute:meta])* $field:ident: $kind:ty),* $(,)? })*) => {$(
-        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct $name {
             $($(#[$attribute])* pub $field: $kind),*
@@ -54,13 +57,18 @@ objects! {
     }
     Access { group: GroupId, channel: ChannelId, #[serde(default)] users: Vec<UserId> }
     Direct { users: [UserId; 2] }
-    Quote { channel: Option<ChannelId>, id: String }
+    Quote { #[serde(skip_serializing_if = "is_default")] channel: Option<ChannelId>, id: String }
     Reaction { reaction: String, count: u64 }
     File {
-        path: String, name: Option<String>, media_type: Option<String>, width: Option<u32>,
-        height: Option<u32>, duration_ms: Option<u64>, thumbnail: Option<Thumbnail>,
+        path: String,
+        #[serde(skip_serializing_if = "is_default")] name: Option<String>,
+        #[serde(skip_serializing_if = "is_default")] media_type: Option<String>,
+        #[serde(skip_serializing_if = "is_default")] width: Option<u32>,
+        #[serde(skip_serializing_if = "is_default")] height: Option<u32>,
+        #[serde(skip_serializing_if = "is_default")] duration_ms: Option<u64>,
+        #[serde(skip_serializing_if = "is_default")] thumbnail: Option<Thumbnail>,
     }
-    Thumbnail { path: String, media_type: Option<String> }
+    Thumbnail { path: String, #[serde(skip_serializing_if = "is_default")] media_type: Option<String> }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,39 +78,53 @@ pub enum Join {
     Closed,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Message {
-    pub group: Option<GroupId>,
-    pub channel: Option<ChannelId>,
-    pub direct: Option<[UserId; 2]>,
-    pub id: String,
-    pub at_ms: Option<u64>,
-    pub at: Option<String>,
-    pub sender: Option<UserId>,
-    pub text: Option<String>,
-    pub body: Option<String>,
-    pub content_type: Option<String>,
-    pub mentions: Mentions,
-    pub targets: Vec<UserId>,
-    pub expansion: BTreeMap<String, String>,
-    pub quote: Option<Quote>,
-    pub thread: Option<String>,
-    pub also_in_channel: bool,
-    pub edited_ms: Option<u64>,
-    pub pinned_ms: Option<u64>,
-    pub reactions: Vec<Reaction>,
-    pub hole: Option<Hole>,
-    pub files: Vec<File>,
+/// Declares objects whose fields are all optional. Their JSON omits the unset ones, as [`compact`] does.
+macro_rules! sparse_objects {
+    ($($name:ident { $($field:ident: $kind:ty),* $(,)? })*) => {$(
+        #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        pub struct $name {
+            $(#[serde(skip_serializing_if = "is_default")] pub $field: $kind),*
+        }
+    )*};
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Mentions {
-    pub all: bool,
-    pub users: Vec<UserId>,
-    pub roles: Vec<RoleId>,
-    pub user_groups: Vec<UserGroupId>,
+sparse_objects! {
+    Message {
+        group: Option<GroupId>, channel: Option<ChannelId>, direct: Option<[UserId; 2]>, id: String,
+        at_ms: Option<u64>, at: Option<String>, sender: Option<UserId>, text: Option<String>, body: Option<String>,
+        content_type: Option<String>, mentions: Mentions, targets: Vec<UserId>, expansion: BTreeMap<String, String>,
+        quote: Option<Quote>, thread: Option<String>, also_in_channel: bool, edited_ms: Option<u64>,
+        pinned_ms: Option<u64>, reactions: Vec<Reaction>, hole: Option<Hole>, files: Vec<File>,
+    }
+    Mentions { all: bool, users: Vec<UserId>, roles: Vec<RoleId>, user_groups: Vec<UserGroupId> }
+}
+
+impl Message {
+    /// The group and channel of a valid message, or the two users of its direct chat.
+    pub fn channel_key(&self) -> (&str, &str) {
+        match (&self.group, &self.channel, &self.direct) {
+            (Some(group), Some(channel), _) => (group.as_str(), channel.as_str()),
+            (_, _, Some([first, second])) => (first.as_str(), second.as_str()),
+            _ => ("", ""),
+        }
+    }
+
+    /// The JSON of its line, without `type`.
+    pub fn to_json(&self) -> String {
+        let mut json = Vec::with_capacity(FIELDS_BYTES + self.text.as_ref().map_or(0, String::len));
+        serde_json::to_writer(&mut json, self).expect("all keys are strings");
+        String::from_utf8(json).expect("JSON is UTF-8")
+    }
+
+    /// Parses a staged message, which [`Self::to_json`] has written.
+    pub fn from_json(json: &str) -> Self {
+        serde_json::from_str(json).expect("the stage holds valid messages")
+    }
+}
+
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -115,7 +115,7 @@ impl<'a> Import<'a> {
         let Some(settings) = client.find(&path).await? else {
             return Ok(());
         };
-        if let Some((at_ms, line, _)) = batch::next(self.stage, channel.id, (0, 0))?
+        if let Some((at_ms, line)) = self.stage.first_pending(channel.id)?
             && let Some(age_ms) = settings["retention"]["max_age_ms"].as_u64()
             && at_ms.saturating_add(age_ms) < datetime::now_ms()
         {
@@ -187,16 +187,12 @@ impl<'a> Import<'a> {
 
     /// Appends one batch, and schedules the channel's next turn.
     async fn append_batch(&self, mut channel: Channel, is_forced: bool) -> Result<(), Failure> {
-        let Some((at_ms, line, _)) = batch::next(self.stage, channel.id, (0, 0))? else {
+        let Some((at_ms, line)) = self.stage.first_pending(channel.id)? else {
             return Ok(());
         };
         if let Some(reason) = self.load_log(&mut channel).await? {
-            let mut after = (0, 0);
-            while let Some((at_ms, line, json)) = batch::next(self.stage, channel.id, after)? {
-                self.bar
-                    .suspend(|| self.stage.refuse(line, &reason, json.as_bytes()))?;
-                after = (at_ms, line);
-            }
+            self.bar
+                .suspend(|| self.stage.refuse_pending(channel.id, &reason))?;
             return self.abandon(&channel);
         }
         if (at_ms, line) < channel.log.last {
@@ -221,9 +217,10 @@ impl<'a> Import<'a> {
             None => true,
         };
         if is_stored {
-            for (_, logged, _) in &batch.messages {
-                self.record(&mut channel, logged, &self.imported)?;
+            for message in &batch.messages {
+                self.place(&mut channel, message.line, &message.logged)?;
             }
+            self.count(&self.imported, batch.messages.len() as u64);
             channel.log.head += batch.seqs;
         }
         self.save(&channel, Some(0), channel.log.last.0)
@@ -264,21 +261,27 @@ impl<'a> Import<'a> {
         if !std::mem::replace(&mut channel.log.is_archived, true) {
             structure::archive(client, &path, true).await??;
         }
-        let mut messages = Vec::new();
-        for (line, _, json) in &mut batch.messages {
-            if let Some(Value::Array(files)) = json.as_object_mut().and_then(|json| json.remove("files")) {
-                let mut attachments = Vec::new();
-                for (item, file) in files.iter().enumerate() {
-                    match self.files.upload(client, &path, file).await? {
-                        Some(attachment) => attachments.push(attachment),
-                        None => batch::omit(self.stage, *line, "file", item)?,
-                    }
+        let mut body = format!(r#"{{"after":{head},"epoch":{},"messages":["#, channel.log.epoch);
+        let mut separator = "";
+        for message in &mut batch.messages {
+            let mut attachments = Vec::new();
+            for (item, file) in message.files.iter().enumerate() {
+                match self.files.upload(client, &path, file).await? {
+                    Some(attachment) => attachments.push(attachment),
+                    None => batch::omit(self.stage, message.line, "file", item)?,
                 }
-                json["attachments"] = attachments.into();
             }
-            messages.push(json.take());
+            if !attachments.is_empty() {
+                batch::add_field(
+                    &mut message.json,
+                    "attachments",
+                    &Value::Array(attachments).to_string(),
+                );
+            }
+            body.push_str(std::mem::replace(&mut separator, ","));
+            body.push_str(&message.json);
         }
-        let body = json!({ "after": head, "epoch": channel.log.epoch, "messages": messages }).to_string();
+        body.push_str("]}");
         let Err(refusal) = client
             .call_path::<Value>(Method::POST, &format!("{path}/import"), body)
             .await?
@@ -298,13 +301,12 @@ impl<'a> Import<'a> {
             let line = batch
                 .messages
                 .get(index.unwrap_or(0))
-                .map_or(0, |message| message.0);
+                .map_or(0, |message| message.line);
             // Retention may have removed the original, and history does not show that a hole is a reply.
             let name = field.split('.').skip(1).find(|name| *name != "qualities");
             match name.filter(|name| matches!(*name, "thread" | "quote")) {
                 Some(key) => {
-                    let sql = "UPDATE messages SET json = json_remove(json, '$.' || ?) WHERE line = ?";
-                    self.stage.run(sql, (key, line))?;
+                    self.stage.remove_field(line, key)?;
                     batch::omit(self.stage, line, key, 0)?;
                 }
                 None => self.stop(channel, line, &refusal.failure.what)?,
@@ -365,6 +367,12 @@ impl<'a> Import<'a> {
         logged: &LoggedMessage,
         count: &Cell<u64>,
     ) -> Result<(), Failure> {
+        let sql = "SELECT at_ms, line FROM messages WHERE channel = ? AND hash = ? AND place IS NULL";
+        let staged: Option<(u64, u64)> = self.stage.row(sql, (channel.id, logged.hash))?;
+        if let Some((_, line)) = staged.filter(|(at_ms, _)| *at_ms == logged.at_ms) {
+            self.count(count, 1);
+            return self.place(channel, line, logged);
+        }
         let row = (
             channel.id,
             logged.hash,
@@ -374,24 +382,32 @@ impl<'a> Import<'a> {
         );
         self.stage
             .run("INSERT OR IGNORE INTO stored VALUES (?, ?, ?, ?, ?)", row)?;
-        let sql = "SELECT at_ms, line FROM messages WHERE channel = ? AND hash = ?";
-        let staged: Option<(u64, u64)> = self.stage.row(sql, (channel.id, logged.hash))?;
         channel.log.last = staged.unwrap_or((logged.at_ms, u64::MAX));
         channel.log.pins += usize::from(logged.is_pinned);
-        let Some((at_ms, line)) = staged else {
+        let Some((_, line)) = staged else {
             return Ok(());
         };
-        if at_ms != logged.at_ms {
-            let stored = datetime::exact_timestamp(logged.at_ms);
-            return self.stop(
-                channel,
-                line,
-                &format!("the channel has this id with another time, {stored}"),
-            );
-        }
-        self.stage.run("DELETE FROM messages WHERE line = ?", [line])?;
-        count.set(count.get() + 1);
-        self.bar.inc(1);
+        let stored = datetime::exact_timestamp(logged.at_ms);
+        self.stop(
+            channel,
+            line,
+            &format!("the channel has this id with another time, {stored}"),
+        )
+    }
+
+    /// Notes that the pending message of a line is the last one in its channel's log.
+    fn place(&self, channel: &mut Channel, line: u64, logged: &LoggedMessage) -> Result<(), Failure> {
+        channel.log.last = (logged.at_ms, line);
+        channel.log.pins += usize::from(logged.is_pinned);
+        let sql = "UPDATE messages SET place = ?, root = ?, json = NULL WHERE line = ?";
+        self.stage
+            .run(sql, (&logged.position, &logged.root, line))
+            .map(drop)
+    }
+
+    fn count(&self, counter: &Cell<u64>, messages: u64) {
+        counter.set(counter.get() + messages);
+        self.bar.inc(messages);
         if self.bar.is_hidden() {
             let done = self.bar.position();
             let all = self.bar.length().unwrap_or(0);
@@ -399,7 +415,6 @@ impl<'a> Import<'a> {
                 .borrow_mut()
                 .report(format_args!("{done} of {all} messages"));
         }
-        Ok(())
     }
 
     fn stop(&self, channel: &Channel, line: u64, reason: &str) -> Result<(), Failure> {
@@ -415,9 +430,10 @@ impl<'a> Import<'a> {
 
     /// Also wakes the channels that wait for these messages.
     fn abandon(&self, channel: &Channel) -> Result<(), Failure> {
-        let count = self
-            .stage
-            .run("DELETE FROM messages WHERE channel = ?", [channel.id])?;
+        let count = self.stage.run(
+            "DELETE FROM messages WHERE channel = ? AND place IS NULL",
+            [channel.id],
+        )?;
         self.bar.inc(count as u64);
         Ok(())
     }

@@ -6,13 +6,15 @@ use std::io::{self, BufRead, BufReader, Read as _};
 use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
+use serde::de::value::MapDeserializer;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use throng_output::failure::Failure;
 use throng_output::text;
 
-use super::format::Line;
+use super::format::{Line, Message};
 
 /// Enough for the largest message, even if JSON escapes all of it.
 pub const LINE_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -78,6 +80,22 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     }
 }
 
+/// The fast path for a well-formed message: the result of [`json`] and [`parse`], without their tree of values and their error paths.
+pub fn message(line: &[u8]) -> Option<Message> {
+    let line = str::from_utf8(line)
+        .ok()
+        .filter(|line| line.len() <= LINE_BYTES_MAX)?;
+    let raw: BTreeMap<&str, &RawValue> = serde_json::from_str(line).ok()?;
+    raw.get("type").filter(|kind| kind.get() == r#""message""#)?;
+    let mut fields = Vec::with_capacity(raw.len());
+    for (&name, field) in &raw {
+        if name != "type" && field.get() != "null" {
+            fields.push((name, normalize(field, name, DEPTH_MAX - 1).ok()?));
+        }
+    }
+    Message::deserialize(MapDeserializer::new(fields.into_iter())).ok()
+}
+
 /// The JSON of a line, without null fields. A number in place of a text, such as an id, becomes a string with all its digits.
 pub fn json(line: &[u8]) -> Result<Value, String> {
     if line.len() > LINE_BYTES_MAX {
@@ -89,7 +107,7 @@ pub fn json(line: &[u8]) -> Result<Value, String> {
 }
 
 fn normalize(raw: &RawValue, key: &str, depth: u8) -> serde_json::Result<Value> {
-    let is_numeric = key.ends_with("_ms") || matches!(key, "members_max" | "count" | "width" | "height");
+    let is_numeric = || key.ends_with("_ms") || matches!(key, "members_max" | "count" | "width" | "height");
     match raw.get().as_bytes() {
         [b'{', ..] if depth > 0 => {
             let mut fields = Map::new();
@@ -106,7 +124,7 @@ fn normalize(raw: &RawValue, key: &str, depth: u8) -> serde_json::Result<Value> 
                 .map(|item| normalize(item, "", depth - 1))
                 .collect()
         }
-        [b'-' | b'0'..=b'9', ..] if !is_numeric => Ok(raw.get().into()),
+        [b'-' | b'0'..=b'9', ..] if !is_numeric() => Ok(raw.get().into()),
         _ => serde_json::from_str(raw.get()),
     }
 }

@@ -2,18 +2,22 @@
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Write as _};
+use std::ops::ControlFlow;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension as _, Params, Row};
 use serde_json::{Value, json};
 use throng_output::failure::Failure;
 use throng_output::output;
 use throng_protocol::cluster::import::message_id;
 
+use super::check::{self, Valid};
+use super::format::{self, Line, Message};
+use super::reader;
 use super::structure::{PAGE_LINES, text};
-use super::{check, format, reader};
 use crate::api::escape_controls;
 use crate::bulk::progress::Progress;
 
@@ -33,7 +37,9 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 ///   has under that name may be open to other people.
 /// - In `channels`, a direct chat has its two users as `grp` and `name`. `waits` is 0 if the channel is ready for
 ///   its next batch, or the line of the message that it waits for.
-/// - `messages` holds only those that are neither stored nor given up.
+/// - `messages` holds those that are not given up. A pending one has `json`, and a stored one `place` and `root` instead.
+///   Updating its row spares two random writes to indexes by hash.
+/// - `stored` has the cluster's messages that are not in the file.
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
     CREATE TABLE structure (line INTEGER PRIMARY KEY, type, json);
@@ -43,9 +49,11 @@ const SCHEMA: &str = "
     CREATE TABLE channels (id INTEGER PRIMARY KEY, direct, grp, name, flags, log, waits INTEGER, at_ms,
         UNIQUE (direct, grp, name));
     CREATE INDEX channels_by_turn ON channels (waits, at_ms);
-    CREATE TABLE messages (line INTEGER PRIMARY KEY, channel, hash, at_ms, json, UNIQUE (channel, hash));
-    CREATE INDEX messages_by_time ON messages (channel, at_ms);
-    CREATE TRIGGER wake AFTER DELETE ON messages BEGIN UPDATE channels SET waits = 0 WHERE waits = old.line; END;
+    CREATE TABLE messages (line INTEGER PRIMARY KEY, channel, hash, at_ms, place, root, json, UNIQUE (channel, hash));
+    CREATE INDEX pending_by_time ON messages (channel, at_ms) WHERE place IS NULL;
+    CREATE TRIGGER given_up AFTER DELETE ON messages BEGIN UPDATE channels SET waits = 0 WHERE waits = old.line; END;
+    CREATE TRIGGER placed AFTER UPDATE OF place ON messages WHEN EXISTS (SELECT 1 FROM channels WHERE waits = old.line)
+        BEGIN UPDATE channels SET waits = 0 WHERE waits = old.line; END;
     CREATE TABLE stored (channel, hash, at_ms, place, root, PRIMARY KEY (channel, hash)) WITHOUT ROWID;
     CREATE TABLE dropped (line, kind, item, PRIMARY KEY (line, kind, item)) WITHOUT ROWID;";
 
@@ -58,9 +66,29 @@ pub struct Stage {
     refused_file: RefCell<Option<fs::File>>,
 }
 
+/// A staged message that is not stored yet.
+#[derive(Debug, Clone, Copy)]
+pub struct Pending<'a> {
+    pub at_ms: u64,
+    pub line: u64,
+    pub hash: i64,
+    pub json: &'a str,
+}
+
+impl<'a> Pending<'a> {
+    fn read(row: &'a Row<'_>) -> rusqlite::Result<Self> {
+        Ok(Self {
+            at_ms: row.get(0)?,
+            line: row.get(1)?,
+            hash: row.get(2)?,
+            json: row.get_ref(3)?.as_str()?,
+        })
+    }
+}
+
 /// The key under which the cluster knows a message's source id.
-pub fn hash(id: &Value) -> i64 {
-    message_id(text(id)).0.cast_signed()
+pub fn hash(id: &str) -> i64 {
+    message_id(id).0.cast_signed()
 }
 
 /// Parses a column of JSON.
@@ -102,6 +130,9 @@ impl Stage {
             db.pragma_update(None, "temp_store_directory", dir)
                 .map_err(failed)?;
         }
+        // Otherwise SQLite compiles a range query again whenever its parameters change.
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)
+            .map_err(failed)?;
         db.set_prepared_statement_cache_capacity(64);
         db.execute_batch(SCHEMA).map_err(failed)?;
         Ok(Self {
@@ -132,17 +163,42 @@ impl Stage {
         Ok(self.row::<(u64,)>(sql, params)?.map_or(0, |row| row.0))
     }
 
+    /// Calls `visit` with a channel's pending messages in the order of their import, until it breaks.
+    pub fn each_pending(
+        &self,
+        channel: u64,
+        visit: &mut dyn FnMut(Pending<'_>) -> Result<ControlFlow<()>, Failure>,
+    ) -> Result<(), Failure> {
+        let sql = "SELECT at_ms, line, hash, json FROM messages WHERE channel = ? AND place IS NULL ORDER BY at_ms, line";
+        let mut statement = self.db.prepare_cached(sql).map_err(failed)?;
+        let mut rows = statement.query([channel]).map_err(failed)?;
+        while let Some(row) = rows.next().map_err(failed)?
+            && visit(Pending::read(row).map_err(failed)?)?.is_continue()
+        {}
+        Ok(())
+    }
+
+    /// The time and line of a channel's next message.
+    pub fn first_pending(&self, channel: u64) -> Result<Option<(u64, u64)>, Failure> {
+        let sql = "SELECT at_ms, line FROM messages WHERE channel = ? AND place IS NULL ORDER BY at_ms, line LIMIT 1";
+        self.row(sql, [channel])
+    }
+
     /// Stages the valid lines of a file and refuses the others. Returns the number of lines.
     pub fn load(&self, path: &Path) -> Result<u64, Failure> {
         let mut progress = Progress::start();
         reader::read(path, |line, bytes| {
             progress.report(format_args!("{line} lines read"));
-            let json = match reader::json(bytes) {
-                Ok(json) => json,
-                Err(reason) => return self.refuse(line, &reason, bytes),
+            let (parsed, json) = match reader::message(bytes) {
+                Some(message) => (Ok(Line::Message(Box::new(message))), Value::Null),
+                None => match reader::json(bytes) {
+                    Ok(json) => (reader::parse(&json), json),
+                    Err(reason) => return self.refuse(line, &reason, bytes),
+                },
             };
-            match reader::parse(&json).and_then(check::canonicalize) {
-                Ok(valid) => self.add(line, &format::compact(&valid), bytes),
+            match parsed.and_then(check::canonicalize) {
+                Ok(Valid::Structure(json)) => self.add_structure(line, &json),
+                Ok(Valid::Message(message, json)) => self.add_message(line, &message, &json, bytes),
                 Err(reason) => self
                     .exclude(line, &json)
                     .and_then(|()| self.refuse(line, &reason, bytes)),
@@ -150,38 +206,36 @@ impl Stage {
         })
     }
 
-    fn add(&self, line: u64, json: &Value, original: &[u8]) -> Result<(), Failure> {
+    fn add_structure(&self, line: u64, json: &Value) -> Result<(), Failure> {
         let kind = text(&json["type"]);
-        let group = &json["group"];
-        let pair = json.get("direct").unwrap_or(&json["users"]);
-        let upsert_channel = |flags| {
-            if group.is_null() {
-                self.channel(true, &pair[0], &pair[1], flags)
+        let flags = DECLARED
+            | if json["archived"] == true {
+                STAYS_ARCHIVED
             } else {
-                self.channel(false, group, &json["channel"], flags)
-            }
-        };
-        if kind != "message" {
-            if matches!(kind, "channel" | "direct") {
-                upsert_channel(
-                    DECLARED
-                        | if json["archived"] == true {
-                            STAYS_ARCHIVED
-                        } else {
-                            0
-                        },
-                )?;
-            }
-            let sql = "INSERT INTO structure VALUES (?, ?, ?)";
-            return self.run(sql, (line, kind, json.to_string())).map(drop);
+                0
+            };
+        if kind == "channel" {
+            self.channel(false, text(&json["group"]), text(&json["channel"]), flags)?;
+        } else if kind == "direct" {
+            self.channel(true, text(&json["users"][0]), text(&json["users"][1]), flags)?;
         }
-        if let Some(quoted) = json["quote"].get("channel") {
-            self.channel(false, group, quoted, QUOTED)?;
+        let sql = "INSERT INTO structure VALUES (?, ?, ?)";
+        self.run(sql, (line, kind, json.to_string())).map(drop)
+    }
+
+    fn add_message(&self, line: u64, message: &Message, json: &str, original: &[u8]) -> Result<(), Failure> {
+        let (group, name) = message.channel_key();
+        if let Some(quoted) = message.quote.as_ref().and_then(|quote| quote.channel.as_ref()) {
+            self.channel(false, group, quoted.as_str(), QUOTED)?;
         }
-        let channel = upsert_channel(HAS_MESSAGES)?;
-        let hash = hash(&json["id"]);
-        let row = (line, channel, hash, json["at_ms"].as_u64(), json.to_string());
-        if self.run("INSERT OR IGNORE INTO messages VALUES (?, ?, ?, ?, ?)", row)? == 0 {
+        let channel = self.channel(message.direct.is_some(), group, name, HAS_MESSAGES)?;
+        let hash = hash(&message.id);
+        let row = (line, channel, hash, message.at_ms, json);
+        if self.run(
+            "INSERT OR IGNORE INTO messages VALUES (?, ?, ?, ?, NULL, NULL, ?)",
+            row,
+        )? == 0
+        {
             let first = self.number(
                 "SELECT line FROM messages WHERE channel = ? AND hash = ?",
                 (channel, hash),
@@ -192,8 +246,8 @@ impl Stage {
     }
 
     /// Finds or adds a channel, sets flags, and returns its id.
-    pub fn channel(&self, direct: bool, group: &Value, name: &Value, flags: u8) -> Result<u64, Failure> {
-        let key = (direct, group.as_str(), name.as_str(), flags);
+    pub fn channel(&self, direct: bool, group: &str, name: &str, flags: u8) -> Result<u64, Failure> {
+        let key = (direct, group, name, flags);
         let find = "SELECT id FROM channels WHERE direct = ? AND grp = ? AND name = ? AND flags | ? = flags";
         let upsert = "INSERT INTO channels (direct, grp, name, flags, log) VALUES (?1, ?2, ?3, ?4, '{}')
             ON CONFLICT DO UPDATE SET flags = flags | ?4";
@@ -231,6 +285,27 @@ impl Stage {
             self.exclude(line, &value(&json))?;
         }
         self.refuse(line, reason, json.as_bytes())
+    }
+
+    /// Refuses all pending messages of a channel.
+    pub fn refuse_pending(&self, channel: u64, reason: &str) -> Result<(), Failure> {
+        self.each_pending(channel, &mut |pending| {
+            let mut json = value(pending.json);
+            json["type"] = "message".into();
+            self.refuse(pending.line, reason, json.to_string().as_bytes())
+                .map(ControlFlow::Continue)
+        })
+    }
+
+    /// Removes a field from a pending message.
+    pub fn remove_field(&self, line: u64, field: &str) -> Result<(), Failure> {
+        if let Some((json,)) = self.row::<(String,)>("SELECT json FROM messages WHERE line = ?", [line])? {
+            let mut json = value(&json);
+            json[field] = Value::Null;
+            let row = (format::compact(&json).to_string(), line);
+            self.run("UPDATE messages SET json = ? WHERE line = ?", row)?;
+        }
+        Ok(())
     }
 
     fn exclude(&self, line: u64, json: &Value) -> Result<(), Failure> {

@@ -170,7 +170,8 @@ fn a_batch_is_sorted_and_refers_to_computed_places() {
         ..Log::default()
     };
     let batch = batch::plan(&stage, &files, 1, &log, false).unwrap();
-    let sent = batch.messages.iter().map(|(_, _, json)| {
+    let sent = batch.messages.iter().map(|message| {
+        let json = stage::value(&message.json);
         json!([
             json["id"],
             json["thread"],
@@ -185,6 +186,42 @@ fn a_batch_is_sorted_and_refers_to_computed_places() {
     ]);
     assert_eq!((sent.collect::<Value>(), batch.seqs), (expected, 5));
     assert_eq!(stage.number("SELECT count(*) FROM dropped", []), Ok(3));
+
+    // The cluster has refused the thread of line 1.
+    stage.remove_field(1, "thread").unwrap();
+    let batch = batch::plan(&stage, &files, 1, &log, false).unwrap();
+    assert!(!batch.messages[2].json.contains("thread") && batch.seqs == 4);
+}
+
+#[test]
+fn the_fast_path_reads_and_writes_a_message_like_the_general_one() {
+    for (rest, is_valid) in [
+        (
+            r#","text":"a\n\u00e9","text":"b\"","sender":7,"targets":null,"quote":{"id":1.50,"channel":null}"#,
+            true,
+        ),
+        (
+            r#","mentions":{"all":false,"users":[1]},"expansion":{"count":2,"x":null},"hole":"deleted""#,
+            true,
+        ),
+        (
+            r#","files":[{"path":"a","width":1,"thumbnail":{"path":2}}],"reactions":[{"reaction":"x","count":1}]"#,
+            true,
+        ),
+        (r#","reactions":[["x",1]]"#, false),
+        (r#","edited_ms":"1""#, false),
+        (r#","type":"user""#, false),
+    ] {
+        let line = message("a", "1", 0, rest);
+        let general = reader::parse(&reader::json(line.as_bytes()).unwrap()).ok();
+        let fast = reader::message(line.as_bytes()).map(|message| {
+            let mut json = stage::value(&message.to_json());
+            json["type"] = json!("message");
+            json
+        });
+        assert_eq!(fast.is_some(), is_valid, "{line}");
+        assert_eq!(fast, general.map(|line| format::compact(&line)));
+    }
 }
 
 #[test]
@@ -203,7 +240,7 @@ fn pins_above_the_limit_of_a_channel_are_dropped_and_their_messages_kept() {
     let pins = batch
         .messages
         .iter()
-        .map(|(_, _, json)| json["pinned_ms"].is_u64());
+        .map(|message| stage::value(&message.json)["pinned_ms"].is_u64());
     assert_eq!(Vec::from_iter(pins), [true, false]);
     assert_eq!(
         stage.number("SELECT line FROM dropped WHERE kind = 'pinned_ms'", []),

@@ -9,10 +9,14 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Direction, GroupId, Ts};
+use throng_harness::cluster_file::ClusterFile;
 use throng_harness::poll;
 
 use super::lines::{AFTER, BEFORE, Lines, Trace, Traced};
-use super::{Import, MEMORY_RATIO_MAX, Report, SAMPLE_INTERVAL, SLOWDOWN_MAX, Stage};
+use super::{
+    CPU_MESSAGES_MIN, CPU_RATIO_MAX, Import, MEMORY_RATIO_MAX, Report, SAMPLE_INTERVAL, SLOWDOWN_MAX, Stage,
+    cpu_s,
+};
 use crate::deployment::eventually;
 use crate::relay::{PROVIDER, Relay};
 use crate::up::{kill, until};
@@ -69,6 +73,26 @@ impl Stage {
             .extend([("time_ratio", time), ("memory_ratio", memory)]);
         report.limit("time_ratio", time, SLOWDOWN_MAX * f64::from(copies));
         report.limit("memory_ratio", memory, MEMORY_RATIO_MAX);
+        Ok(())
+    }
+
+    /// Compares the CPU time of the tool with that of the only core node.
+    pub(super) async fn cpu(&self, trace: &Trace, report: &mut Report) -> Result<()> {
+        let (file, count) = (self.dir.join("cpu.jsonl"), trace.messages.len());
+        trace.write(&file, "cpu", count, CPU_MESSAGES_MIN.div_ceil(count).try_into()?)?;
+        let node = ClusterFile::read(&self.ctl.cluster)?.nodes[0].pid()?;
+        let node_s = || cpu_s(node).context("the node's CPU time is unknown");
+        let before = node_s()?;
+        let import = self.import(&file, &[]).await?;
+        let (tool, node) = (import.cpu_s, node_s()? - before);
+        ensure!(tool > 0.0, "the tool's CPU time is unknown");
+        let per_message = |seconds: f64| seconds * 1e6 / import.imported as f64;
+        report.figures.extend([
+            ("tool_cpu_us", per_message(tool)),
+            ("node_cpu_us", per_message(node)),
+            ("cpu_ratio", tool / node),
+        ]);
+        report.limit("cpu_ratio", tool / node, CPU_RATIO_MAX);
         Ok(())
     }
 
