@@ -1,5 +1,6 @@
 //! User erasure on core nodes: the version gate, a change of the coordinator, the backfill of its index, and requests under the old number.
 
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use throng_protocol::cluster::{
     Anchor, ChannelPrefsChange, Direction, ErasurePhase, ErasureRequest, PeerId, Refusal, Request,
@@ -12,7 +13,7 @@ use throng_protocol::placement::META_SHARD;
 use throng_protocol::rpc;
 use throng_state::limits::INDEX_BACKFILL_RECORDS_MAX;
 
-use crate::support::{TestCluster, TestPeer, app, join, page, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, join, metric, page, until_async, user};
 
 pub fn erase(name: &str, number: UserNumber) -> Request {
     Request::Erasure(ErasureRequest::Begin {
@@ -93,12 +94,17 @@ async fn the_history_from_before_level_5_is_indexed_in_the_background() {
         total("throng_core_purges_total").await >= 3
     })
     .await;
+    // The leader counts a step before the followers have applied it, and read its records.
+    cluster.settled(hall.shard).await;
 
-    let before = total("throng_core_records_read_total").await;
+    let reads =
+        || join_all((0..3).map(|node| metric(cluster.observed(node), "throng_core_records_read_total")));
+    let before = reads().await;
     admin.ask(&erase("zoe", zoe)).await.unwrap();
     until_erased(&admin, "zoe").await;
-    let read = total("throng_core_records_read_total").await - before;
-    assert!(read < HISTORY, "{read} records were read");
+    for (after, before) in reads().await.into_iter().zip(before) {
+        assert!(after - before < HISTORY, "a node read {} records", after - before);
+    }
     let last = edge
         .page(&page(&hall, Anchor::Seq(Seq(HISTORY)), Direction::After, 1, None))
         .await;
