@@ -96,6 +96,9 @@ pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The longest that a batch of imported messages waits for the shard's other batches: half of [`BACK_END_ATTEMPT_TIMEOUT`].
 pub const IMPORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// How often a waiting import checks whether the sealer has caught up: a small part of one sealing step.
+pub const SEALER_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// The maximum number of requests of one lane that are handled concurrently. It equals the number that a peer may have in flight, so
 /// that they wait in the fair queues and not in the stream. At the limit, the lane is not read (backpressure).
 pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;
@@ -177,6 +180,9 @@ pub const HEARTBEAT_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The first wire version whose nodes reorder snapshot chunks, send keepalives and detect a stalled install.
 pub const SNAPSHOT_PIPELINE_SINCE: u16 = 11;
+
+/// The first wire version whose nodes list the blocks that they have, so that a snapshot can omit them.
+pub const SNAPSHOT_BLOCKS_SINCE: u16 = 13;
 
 /// The maximum number of unacknowledged chunks of a snapshot: 2 MiB, a quarter of a lane's flow control window.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT: usize = 8;

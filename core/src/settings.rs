@@ -19,7 +19,7 @@ use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::{DataPlane, NodeRole, SHARDS_PER_PLANE_MAX};
 use throng_protocol::settings;
 use throng_protocol::settings::{Kind, Value};
-use throng_raft_store::ShardTiming;
+use throng_raft_store::{SealOptions, ShardTiming};
 
 /// Longest election timeout. Failover takes longer than the timeout, and no network latency justifies more than a minute.
 const TIMING_MS_MAX: u64 = 60_000;
@@ -83,7 +83,7 @@ settings! {
         /// Leader placement. Use the same values on all nodes. Every message goes through the leader of its shard, so place
         /// leaders near most users.
         leaders: LeaderSettings = LeaderSettings::default();
-        /// Raft log compaction, and the size limit and integrity check of the store.
+        /// Raft log compaction, sealing of old history, and the size limit and integrity check of the store.
         storage: StorageSettings = StorageSettings::default();
         /// Limits for groups whose app has set none through the Server API. An unset limit is the protocol's maximum, which is also
         /// the example value. Use the same values on all nodes. A change reaches a group within minutes, as grants are renewed.
@@ -208,7 +208,7 @@ settings! {
 }
 
 settings! {
-    /// Raft log compaction, and the size limit and integrity check of the store.
+    /// Raft log compaction, sealing of old history, and the size limit and integrity check of the store.
     #[non_exhaustive]
     pub struct StorageSettings {
         /// Number of log entries of a shard between snapshots.
@@ -244,7 +244,17 @@ settings! {
         ///
         /// A full shard keeps growing with its channels. At the default size and snapshot rate, its transfer takes 17 minutes.
         shard_full_bytes: u64 = 64 * 1024 * 1024 * 1024 => Live;
-        /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
+        /// Age at which messages are sealed into compressed segments, in seconds. It needs cluster version 5.
+        ///
+        /// Sealed messages behave like others, but changing one rewrites its block, so the age should cover most edits and recalls.
+        seal_after_seconds: u64 = SealOptions::default().seal_after.as_secs() => Live;
+        /// Rate at which each replica reads history to seal, compact or scrub it, in bytes per second, at least 64 KiB. Imports slow to it.
+        seal_bytes_per_second: u64 = SealOptions::default().bytes_per_second => Live;
+        /// Time after which a segment that has deleted or replaced text is rewritten, in seconds.
+        segment_purge_seconds: u64 = SealOptions::default().purge_after.as_secs() => Live;
+        /// Time in which the checksums of all segments are verified once, in the background, in seconds, at least 1.
+        scrub_interval_seconds: u64 = SealOptions::default().scrub_interval.as_secs() => Live;
+        /// Whether the node verifies its store at startup, except for the contents of segments. A damaged store is replaced with the data of the other nodes.
         check: bool = true => Restart;
     }
 }
@@ -399,6 +409,12 @@ impl StorageSettings {
         for (key, value, min) in [
             ("map_bytes", self.map_bytes.unwrap_or(map_min), map_min),
             ("shard_full_bytes", self.shard_full_bytes, SHARD_FULL_BYTES_MIN),
+            (
+                "seal_bytes_per_second",
+                self.seal_bytes_per_second,
+                SNAPSHOT_RATE_MIN,
+            ),
+            ("scrub_interval_seconds", self.scrub_interval_seconds, 1),
             ("log_max_bytes", self.log_max_bytes, LOG_BYTES_MIN),
             ("log_hold_max_bytes", self.log_hold_max_bytes, LOG_BYTES_MIN),
             (

@@ -23,6 +23,7 @@ mod purge;
 pub(crate) mod queues;
 pub(crate) mod replica;
 mod retention;
+mod sealing;
 pub(crate) mod writers;
 
 use std::sync::Arc;

@@ -9,13 +9,14 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`store`] | the [`Store`] trait, [group commit](store::group_commit), record framing, keys, the store's directory |
+//! | [`store`] | the [`Store`] trait, [group commit](store::group_commit), record framing, keys, the store's directory; blocks and segments |
 //! | `wal` | the WAL's files and records, crash recovery, the memtable |
 //! | [`lmdb`] | [`HeedStore`]: the WAL in front of LMDB, checkpoints, the offline integrity check |
 //! | [`sim_disk`] | [`SimDisk`]: an in-memory [`Store`] with fault injection |
 //! | `raft` | openraft's [`types`] and [`config`], member ids, the encodings of log entries and RPCs ([`wire`]) |
 //! | `log` | [`LogStore`]: the Raft log; [`Lineages`], which detect a store that went back in time |
-//! | `state` | a shard's applied state: write buffer, read cache, flushes |
+//! | `state` | a shard's applied state: write buffer, read cache, flushes, the sealer |
+//! | `transfer` | the block stream of refills and backups: its format, its capture, and the staging of received blocks |
 //! | [`snapshot`] | snapshot streams |
 //! | `replica` | [`StateMachine`] for openraft and [`StateReader`] for queries |
 //! | [`backup`] | online backup, verification, inspection |
@@ -33,6 +34,7 @@
 //! | log entry, vote | at the fsync of its WAL record, before openraft is notified | replayed from the WAL into LMDB |
 //! | applied state | with the first checkpoint after its flush, about 2 s after `apply`; it bypasses the WAL | reapplied from the Raft log |
 //! | log purge | with a checkpoint, after the state that it relies on | the log is longer than necessary |
+//! | sealed block | when the index refers to it, after the fsync of its segment | its records are still in LMDB |
 //! | installed snapshot | when one metadata record switches to its generation | the whole old state or the whole new one |
 //!
 //! A group commit above 1 MiB goes straight to LMDB. So does every write to a store of format 1, which has no WAL.
@@ -40,7 +42,7 @@
 //! # Read path
 //!
 //! ```text
-//! write buffer ─► memtable ─► LMDB, if its pages are in the page cache ─► otherwise a miss: fetch on a blocking thread, and repeat
+//! write buffer ─► memtable ─► LMDB ─► sealed block, if these are in memory ─► otherwise a miss: fetch on a blocking thread, and repeat
 //! ```
 //!
 //! # Invariants
@@ -86,6 +88,8 @@ pub mod sim_disk;
 pub mod snapshot;
 mod state;
 pub mod store;
+#[doc(hidden)]
+pub mod transfer;
 mod wal;
 
 // Released module paths.
@@ -113,6 +117,8 @@ pub use backup::verify::{
 pub use backup::{BackupDir, BackupReader, BackupStream};
 pub use lmdb::HeedStore;
 pub use lmdb::closed::{ClosedStore, CorruptionKind, missing_wal};
+#[doc(hidden)]
+pub use lmdb::compact::{Compacted, compact};
 pub use lmdb::read_only::ReadOnlyStore;
 pub use log::lineage::{Lineage, Relation};
 pub use log::lineages::{Lineages, Staleness};
@@ -128,6 +134,8 @@ pub use sim_disk::SimDisk;
 pub use snapshot::{SnapshotChunks, SnapshotData, SnapshotReceiver, SpooledSnapshot};
 pub use state::UNFLUSHED_BYTES_MAX;
 pub use state::digest::DigestOutcome;
+#[doc(hidden)]
+pub use state::sealer::{SealOptions, Sealer};
 pub use store::dir::OpenError;
 pub use store::keys::STATE_KEY_BYTES_MAX;
 pub use store::metrics::{StoreMetrics, StoreSpace};

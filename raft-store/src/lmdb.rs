@@ -5,6 +5,7 @@
 
 mod checkpoint;
 pub mod closed;
+pub(crate) mod compact;
 mod disk_full;
 pub(crate) mod export;
 mod map;
@@ -12,6 +13,7 @@ mod packing;
 pub(crate) mod pages;
 pub(crate) mod read_only;
 mod reads;
+pub(crate) mod segment_files;
 mod sizes;
 mod wal_position;
 
@@ -34,6 +36,7 @@ use crate::store::dir::{self, OpenError, StoreDir};
 use crate::store::export::Selection;
 use crate::store::group_commit::Writer;
 use crate::store::metrics::StoreMetrics;
+use crate::store::segments::Segments;
 use crate::store::sizes::StateSizes;
 use crate::store::{
     Batch, DeferredBatch, FailureKind, OnDurable, Op, Reads, Store, StoreFailure, StoreFuture, Table,
@@ -204,6 +207,7 @@ impl HeedStore {
         } else {
             create(dir, &data)?
         }
+        compact::remove_unfinished(dir)?;
         let env = map::open(&data, map_bytes)?;
         let tables = open_tables(&env).map_err(|error| open_error(&data, &error))?;
         let sizes = SizeTracker::open(dir, &env, &tables.state);
@@ -349,6 +353,7 @@ fn open_error(data: &Path, error: &heed::Error) -> OpenError {
 
 impl Store for HeedStore {
     fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure> {
+        let _pin = self.disk.segments.pin();
         let read = work(&self.disk.reads()?);
         if let Err(failure) = &read
             && failure.kind == FailureKind::Damaged
@@ -391,7 +396,15 @@ impl Store for HeedStore {
     }
 
     fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
-        self.disk.sizes.by_shard()
+        let mut shards = self.disk.sizes.by_shard()?;
+        for (shard, sealed) in self.disk.segments.shard_bytes() {
+            shards.entry(shard).and_modify(|bytes| *bytes += sealed);
+        }
+        Some(shards)
+    }
+
+    fn segments(&self) -> Option<&dyn Segments> {
+        Some(&self.disk.segments)
     }
 
     fn room(&self) -> StoreFuture<'_> {

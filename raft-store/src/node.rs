@@ -180,7 +180,7 @@ impl NodeStore {
             return;
         };
         if let Some(state) = previous.upgrade() {
-            state.start_flush();
+            state.retire();
         }
         // An error can be ignored: a failed store writes nothing more.
         let _ = flush(&*self.store).await;
@@ -218,12 +218,24 @@ impl NodeStore {
         })?;
         let states: Vec<_> = self.states.lock().values().filter_map(Weak::upgrade).collect();
         states.iter().for_each(ShardState::start_flush);
-        BackupStream::begin(Arc::clone(&self.store), permit)
+        BackupStream::begin(Arc::clone(&self.store), self.spool.clone(), permit)
     }
 
     /// Waits until corruption is detected in the store, and describes it. Also writes the `DAMAGED` marker, so that the check of
     /// [`ClosedStore`] reports the directory as damaged from then on.
     pub async fn wait_corrupt(&self) -> String {
+        let reason = self.first_corruption().await;
+        if let Some(dir) = &self.dir
+            && let Err(error) = dir::mark_corrupt(dir, &reason)
+        {
+            tracing::error!(%error, "cannot write the store's DAMAGED marker");
+        }
+        reason
+    }
+
+    /// Like [`Self::wait_corrupt`], without the marker.
+    #[doc(hidden)]
+    pub async fn first_corruption(&self) -> String {
         let mut corruption = self.corruption.subscribe();
         let mut failure = self.store.failure();
         let is_corruption = |failure: &Option<StoreFailure>| {
@@ -236,13 +248,7 @@ impl NodeStore {
             // The store was dropped.
             else => std::future::pending().await,
         };
-        let reason = reason.unwrap_or_default();
-        if let Some(dir) = &self.dir
-            && let Err(error) = dir::mark_corrupt(dir, &reason)
-        {
-            tracing::error!(%error, "cannot write the store's DAMAGED marker");
-        }
-        reason
+        reason.unwrap_or_default()
     }
 
     /// Why the store has failed, if it has.

@@ -84,6 +84,7 @@ struct Inner {
     log_bytes_per_second: Option<NonZeroU64>,
     page_cache: Option<Arc<PageCache>>,
     commits: u64,
+    last_segment: u64,
     recorded: Option<Vec<Vec<Batch>>>,
 }
 
@@ -121,6 +122,7 @@ impl SimDisk {
                     log_bytes_per_second: None,
                     page_cache: None,
                     commits: 0,
+                    last_segment: 0,
                     recorded: None,
                 }),
                 writers: watch::Sender::new(0),

@@ -11,11 +11,13 @@
 pub(crate) mod cache;
 pub(crate) mod cold;
 pub(crate) mod digest;
+mod flush_log;
 mod overlay;
+pub(crate) mod sealer;
 pub(crate) mod view;
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -28,6 +30,7 @@ use throng_protocol::placement::Plane;
 use tokio::sync::watch;
 
 use self::digest::Digests;
+use self::flush_log::FlushLog;
 use self::overlay::{Overlay, Records};
 use self::view::LiveView;
 use crate::log::{decode_meta, load_meta, put_meta};
@@ -35,6 +38,7 @@ use crate::raft::health::Health;
 use crate::raft::types::{Applied, LogId};
 use crate::store::keys::{self, Meta, STATE_PREFIX};
 use crate::store::record::{self, RECORD_HEADER_BYTES};
+use crate::store::sealed;
 use crate::store::spool::Spool;
 use crate::store::{Batch, DeferredBatch, Limit, Store, StoreFailure, Table, submit_and_wait};
 
@@ -86,13 +90,14 @@ impl LiveState {
     }
 
     /// Freezes the changes since the last flush, and returns them with their batch number; `None` if the state is clean.
-    fn start_flush(&mut self, shard: ShardId) -> Option<(u64, FlushBatch)> {
+    fn start_flush(&mut self, shard: ShardId, format: ClusterVersion) -> Option<(u64, FlushBatch)> {
         if !std::mem::take(&mut self.is_dirty) {
             return None;
         }
         let (number, records) = self.overlay.start_flush();
         let flushing = FlushBatch {
             shard,
+            format,
             applied: self.applied.clone(),
             records,
             bytes: std::mem::take(&mut self.buffered_bytes),
@@ -104,6 +109,8 @@ impl LiveState {
 /// The applied records of one flush.
 struct FlushBatch {
     shard: ShardId,
+    /// The store's format.
+    format: ClusterVersion,
     applied: Applied,
     records: Arc<Records>,
     /// The stored size of the records, including some that were overwritten within the batch.
@@ -121,7 +128,7 @@ impl FlushBatch {
                     let record = record::put_sealed(&mut shared, &key, value);
                     batch.put(Table::State, key, record);
                 }
-                None => batch.delete(Table::State, key),
+                None => sealed::delete(&mut batch, self.format, key),
             }
         }
         put_meta(&mut batch, self.shard, Meta::Applied, &self.applied);
@@ -161,8 +168,12 @@ pub(crate) struct ShardState {
     pub snapshot_steps: Arc<AtomicU64>,
     /// The number of the last durable batch. Batches up to it may leave the overlay.
     durable: Arc<AtomicU64>,
-    /// Serialises flushes, so that batches reach the writer in order.
-    flush_order: Mutex<()>,
+    /// Its lock also serialises flushes, so that batches reach the writer in order.
+    flush_log: Mutex<FlushLog>,
+    /// Held by a step of the sealer or by a snapshot transfer. The value says whether the sealer's accounting is current.
+    maintenance: Arc<tokio::sync::Mutex<bool>>,
+    /// The bytes of flushed records that wait for the sealer.
+    sealing_backlog: AtomicUsize,
 }
 
 impl ShardState {
@@ -198,7 +209,9 @@ impl ShardState {
             })),
             digests: Digests::default(),
             durable: Arc::default(),
-            flush_order: Mutex::default(),
+            flush_log: Mutex::default(),
+            maintenance: Arc::default(),
+            sealing_backlog: AtomicUsize::default(),
         })
     }
 
@@ -265,11 +278,13 @@ impl ShardState {
 
     /// Submits everything applied since the last flush as one late batch.
     pub fn start_flush(self: &Arc<Self>) {
-        let _guard = self.flush_order.lock();
-        let Some((number, buffered)) = self.live.write().start_flush(self.shard) else {
+        let mut flush_log = self.flush_log.lock();
+        let format = self.store.level();
+        let Some((number, buffered)) = self.live.write().start_flush(self.shard, format) else {
             return;
         };
         let bytes = buffered.bytes;
+        flush_log.push(number, bytes, &buffered.records);
         let applied = buffered.applied.clone();
         self.flushed.send_modify(|flushed| flushed.waiting_bytes += bytes);
         // The callback must not hold the state, which holds the store: the notified task may close and reopen the store immediately.
@@ -291,6 +306,24 @@ impl ShardState {
         };
         let changes = DeferredBatch::new(bytes, move || buffered.into_batch());
         self.store.submit_late(changes, Box::new(on_durable));
+    }
+
+    /// Submits the last flush, and ends the sealer's writes, because the shard is about to be opened again or discarded.
+    pub fn retire(self: &Arc<Self>) {
+        self.flush_log.lock().is_retired = true;
+        self.start_flush();
+    }
+
+    /// Fails if the shard has been [retired](Self::retire), and otherwise submits the batch before any write of its successor.
+    pub fn submit_unless_retired(&self, batch: Option<Batch>) -> io::Result<()> {
+        let flush_log = self.flush_log.lock();
+        if flush_log.is_retired {
+            return Err(crate::store::closed().into());
+        }
+        if let Some(batch) = batch {
+            self.store.submit(batch, Box::new(|_| {}));
+        }
+        Ok(())
     }
 
     /// Flushes immediately, and waits until the state up to `upto` is durable.
@@ -318,7 +351,7 @@ impl ShardState {
 impl Drop for ShardState {
     /// Flushes the write buffer on a clean shutdown.
     fn drop(&mut self) {
-        let buffered = self.live.write().start_flush(self.shard);
+        let buffered = self.live.write().start_flush(self.shard, self.store.level());
         if let Some((_, buffered)) = buffered {
             let changes = DeferredBatch::new(buffered.bytes, move || buffered.into_batch());
             self.store.submit_late(changes, Box::new(|_| {}));

@@ -5,6 +5,8 @@
 //! conformance [`suite`]. The trait treats keys and values as opaque bytes. The submodules hold the parts that implementations and
 //! callers share, such as [group commit](group_commit) and [record framing](record).
 
+#[doc(hidden)]
+pub mod block;
 pub mod dir;
 pub mod export;
 pub mod group_commit;
@@ -16,6 +18,10 @@ pub(crate) mod merged;
 pub mod metrics;
 pub(crate) mod random;
 pub mod record;
+#[doc(hidden)]
+pub mod sealed;
+#[doc(hidden)]
+pub mod segments;
 pub(crate) mod sizes;
 pub(crate) mod spool;
 pub mod suite;
@@ -36,6 +42,7 @@ use tokio::sync::watch;
 use self::export::Selection;
 use self::lookup::Lookup;
 use self::metrics::StoreMetrics;
+use self::segments::{SegmentReads, Segments};
 #[doc(hidden)]
 pub use crate::compat::store::*;
 
@@ -280,6 +287,12 @@ pub trait Reads {
     fn is_cached(&self, _lookup: Lookup<'_>) -> bool {
         true
     }
+
+    /// The segments to which the state table refers. Only [`StateReads`](sealed::StateReads) sees their records.
+    #[doc(hidden)]
+    fn segments(&self) -> Option<&dyn SegmentReads> {
+        None
+    }
 }
 
 /// Runs once: with `Ok` after the batch and all before it are on the disk, or with the error that
@@ -374,9 +387,15 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
 
     fn metrics(&self) -> &StoreMetrics;
 
-    /// The bytes of keys and values of each shard that has state records, as of the last checkpoint; `None` if they are unknown. Reads
+    /// The bytes of keys, values and segments of each shard that has state records, as of the last checkpoint; `None` if they are unknown. Reads
     /// nothing from the disk.
     fn shard_bytes(&self) -> Option<BTreeMap<ShardId, u64>> {
+        None
+    }
+
+    /// The files of sealed history; `None` if the store cannot write any.
+    #[doc(hidden)]
+    fn segments(&self) -> Option<&dyn Segments> {
         None
     }
 

@@ -21,8 +21,19 @@ pub(super) async fn execute(ctx: &Context, mut request: ImportRequest) -> ReplyR
         files::prepare_attachments(ctx, &replica, &mut message.attachments)?;
     }
     // The log is FIFO. With one batch in it at a time, a live message waits for at most that one, however many channels are imported.
-    let permit = timeout(IMPORT_WAIT_MAX, replica.lock_import()).await;
-    let _permit = permit.map_err(|_| refused(Code::Overloaded, "the shard is busy with other imports"))?;
+    let turn = async {
+        let permit = replica.lock_import().await;
+        // Old entries pass through LMDB, whose file would otherwise grow to the size of the import.
+        replica.wait_for_sealer().await;
+        permit
+    };
+    let permit = timeout(IMPORT_WAIT_MAX, turn).await;
+    let _permit = permit.map_err(|_| {
+        refused(
+            Code::Overloaded,
+            "the shard is busy with other imports, or with sealing them",
+        )
+    })?;
     let proposed_ms = ctx.cluster.now_ms();
     let command = MessageCommand::Import(Box::new(ImportCommand { request, proposed_ms }));
     extract(replica.propose(Command::Message(command)).await?).map(Reply::Import)

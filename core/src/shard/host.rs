@@ -21,7 +21,7 @@ use super::observer::{LogListener, ObserverReceiver, ShardObserver};
 use super::replica::Replica;
 use super::{
     ShardContext, ShardEnv, ban_scan, compaction, drafts, fanout, indexer, outbox, publications, purge,
-    retention,
+    retention, sealing,
 };
 use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
@@ -344,6 +344,7 @@ impl ShardHost {
         }
         if plane == Plane::Message {
             hosted.spawn(retention::run(context(), replica()));
+            hosted.spawn(sealing::run(context(), replica()));
             hosted.spawn(ban_scan::run(context(), replica()));
             hosted.spawn(publications::run(context(), replica()));
             hosted.spawn(indexer::task::run(context(), replica()));

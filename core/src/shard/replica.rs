@@ -15,7 +15,7 @@ use throng_raft_store::{DigestOutcome, StateReader};
 use throng_state::command::{MessageCommand, RewrittenWrite};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ShardContext;
 use super::burst::Source;
@@ -28,7 +28,7 @@ use super::indexer::IndexSignals;
 use super::observer::ObserverReceiver;
 use super::queues::Queues;
 use crate::counters::Counters;
-use crate::limits::MANAGEMENT_COMMIT_WAIT;
+use crate::limits::{MANAGEMENT_COMMIT_WAIT, SEALER_POLL_INTERVAL};
 use crate::raft::{Position, ProposeError, ShardHandle};
 use crate::refusal::{accepted, refused};
 use crate::safety::DISK_STALLED;
@@ -381,6 +381,13 @@ impl Replica {
     /// Serialises the batches of history imports.
     pub async fn lock_import(&self) -> MutexGuard<'_, ()> {
         self.import_lock.lock().await
+    }
+
+    /// Waits until the sealer has room for more old entries.
+    pub async fn wait_for_sealer(&self) {
+        while self.reader.is_sealer_behind() {
+            sleep(SEALER_POLL_INTERVAL).await;
+        }
     }
 
     /// The reason why the replica has stopped; `None` while it runs.

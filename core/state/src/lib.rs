@@ -37,6 +37,8 @@ pub mod record;
 pub mod recovery;
 pub mod reply;
 mod resync;
+#[doc(hidden)]
+pub mod sealing;
 mod session;
 mod suspension_cursor;
 #[doc(hidden)]

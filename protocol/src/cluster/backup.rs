@@ -23,6 +23,9 @@ pub enum ShardBackupRequest {
     Copy(ShardId),
     /// Answered by [`BackupEvent::Done`]. Until the tool closes the lane, no erasure job is removed while this node leads any shard.
     HoldErasures,
+    /// An incremental backup of one shard or of all, from wire 13 on. The tool then sends frames with the ids of the blocks that it has,
+    /// and an empty frame. Answered by [`BackupEvent`]s that omit the contents of those blocks.
+    CopyExcept(Option<ShardId>),
 }
 
 /// The last entry of a replica's log. As in a Raft election, the greater one is more up to date.

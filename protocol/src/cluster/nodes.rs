@@ -152,6 +152,9 @@ pub struct NodeOverview {
     /// The size of each replica.
     #[serde(with = "Since::<5>")]
     pub shard_bytes: BTreeMap<ShardId, u64>,
+    /// The replicas that are sealing a backlog of old history, with their progress in percent.
+    #[serde(with = "Since::<5>")]
+    pub sealing: BTreeMap<ShardId, u8>,
 }
 
 /// Whether a cluster can rely on a core node.

@@ -18,7 +18,8 @@ use crate::raft::entry;
 use crate::raft::types::{Applied, LogId, Vote};
 use crate::store::keys::{self, Meta};
 use crate::store::record::{self, RecordError};
-use crate::store::{Limit, Reads, Records, Store, StoreFailure, Table};
+use crate::store::sealed::{ReadError, StateReads};
+use crate::store::{FailureKind, Limit, Reads, Records, Store, StoreFailure, Table};
 
 /// The size of one scan.
 const PAGE: Limit = Limit {
@@ -33,6 +34,16 @@ pub enum InspectError {
     Store(#[from] StoreFailure),
     #[error(transparent)]
     Record(#[from] RecordError),
+}
+
+impl From<ReadError> for InspectError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Store(failure) => failure.into(),
+            ReadError::Record(error) => error.into(),
+            ReadError::Miss => StoreFailure::new(FailureKind::Io, error.to_string()).into(),
+        }
+    }
 }
 
 /// A position in a shard's log.
@@ -316,12 +327,14 @@ fn state(
     generation: u32,
     mut visit: impl FnMut(Bytes, Bytes),
 ) -> Result<(), InspectError> {
-    let from = keys::generation(shard, generation);
-    let to = keys::generation_end(shard, generation);
-    for_each(reads, Table::State, from, &to, |key, payload| {
-        visit(keys::state_inner(key), payload);
-        Ok(())
-    })
+    let (stored, mut cursor) = (StateReads::new(reads, shard, generation), Bytes::new());
+    loop {
+        let page = stored.next_page(&mut cursor)?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        page.into_iter().for_each(|(key, value)| visit(key, value));
+    }
 }
 
 /// Visits the records of a range in order, after verifying their checksums.

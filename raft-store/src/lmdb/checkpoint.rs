@@ -22,6 +22,7 @@ use throng_protocol::model::ClusterVersion;
 use super::packing::packed;
 use super::pages::residency::PageMap;
 use super::reads::HeedReads;
+use super::segment_files::SegmentFiles;
 use super::sizes::SizeTracker;
 use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_FORMAT, disk_full, failure, wal_position};
@@ -64,6 +65,7 @@ pub(super) struct Disk {
     env: Env<WithoutTls>,
     tables: Tables,
     pub sizes: SizeTracker,
+    pub segments: SegmentFiles,
     pages: Option<PageMap>,
     /// Changes that are not checkpointed yet.
     memtable: Memtable,
@@ -119,6 +121,7 @@ impl Disk {
     ) -> io::Result<Self> {
         let disk = Self {
             pages: PageMap::locate(&env),
+            segments: SegmentFiles::open(dir.dir())?,
             env,
             tables,
             sizes,
@@ -138,7 +141,8 @@ impl Disk {
     }
 
     fn measure_space(&self) {
-        let space = super::map::space(&self.env);
+        let mut space = super::map::space(&self.env);
+        space.segments = self.segments.shard_bytes().values().sum();
         *self.metrics.space.lock() = Some(space);
     }
 
@@ -242,6 +246,7 @@ impl Disk {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            segments: &self.segments,
             pages: self.pages.as_ref(),
             is_probed: Default::default(),
         })

@@ -93,16 +93,20 @@ pub(super) fn file_bytes(data: &Path) -> u64 {
     data.join(pages::FILE).metadata().map_or(0, |file| file.len())
 }
 
-/// Measures an open store, and its room in the map and on the file system.
+/// The room on the file system of a directory.
+pub(super) fn available_bytes(dir: &Path) -> u64 {
+    // Some file systems report no sizes.
+    let disk = rustix::fs::statvfs(dir).ok().filter(|disk| disk.f_blocks > 0);
+    disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Measures an open store without its segments, and its room in the map and on the file system.
 pub(super) fn space(env: &Env<WithoutTls>) -> StoreSpace {
     let (used, map) = (file_bytes(env.path()), env.info().map_size as u64);
-    let disk = rustix::fs::statvfs(env.path()).ok();
-    // Some file systems report no sizes.
-    let disk = disk.filter(|disk| disk.f_blocks > 0);
-    let available = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     StoreSpace {
         used,
-        free: available.min(map.saturating_sub(used)),
+        segments: 0,
+        free: available_bytes(env.path()).min(map.saturating_sub(used)),
         map,
     }
 }

@@ -10,6 +10,7 @@ use throng_protocol::model::ClusterVersion;
 use tokio::sync::watch;
 
 use super::reads::HeedReads;
+use super::segment_files::SegmentFiles;
 use super::{Raw, Tables, closed, failure, map, open_env_with, wal_position};
 use crate::store::dir::{self, OpenError};
 use crate::store::metrics::StoreMetrics;
@@ -22,6 +23,7 @@ pub struct ReadOnlyStore {
     env: Env<WithoutTls>,
     tables: Tables,
     memtable: Memtable,
+    segments: SegmentFiles,
     level: ClusterVersion,
     metrics: StoreMetrics,
     failure: watch::Sender<Option<StoreFailure>>,
@@ -59,6 +61,7 @@ impl ReadOnlyStore {
             tables: open_tables(&env).map_err(heed_error)?,
             env,
             memtable: Memtable::default(),
+            segments: SegmentFiles::open(dir).map_err(|error| OpenError::io(dir, error))?,
             level,
             metrics: StoreMetrics::default(),
             failure: watch::Sender::new(None),
@@ -94,13 +97,14 @@ impl ReadOnlyStore {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            segments: &self.segments,
             pages: None,
             is_probed: Default::default(),
         })
     }
 }
 
-fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
+pub(super) fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
     let (log, meta, state) = env
         .open_databases_and_commit(env.read_txn()?, |opener, txn| {
             let open = |name| {

@@ -9,10 +9,12 @@ use heed::types::DecodeIgnore;
 use heed::{RoTxn, WithoutTls};
 
 use super::pages::residency::PageMap;
+use super::segment_files::SegmentFiles;
 use super::{Tables, failure};
 use crate::store::keys::successor;
 use crate::store::lookup::Lookup;
 use crate::store::merged::{Item, order};
+use crate::store::segments::SegmentReads;
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
 use crate::wal::memtable::View;
 
@@ -21,6 +23,7 @@ pub(super) struct HeedReads<'a> {
     pub txn: RoTxn<'a, WithoutTls>,
     pub tables: Tables,
     pub memtable: View,
+    pub segments: &'a SegmentFiles,
     /// `None` for a store that relies on the kernel's readahead.
     pub pages: Option<&'a PageMap>,
     /// Whether the last probe has found its pages resident. The read that follows it needs no prefetch.
@@ -157,6 +160,10 @@ impl Reads for HeedReads<'_> {
                 .is_none_or(|pages| pages.is_resident(&self.txn, lookup)),
         );
         self.is_probed.get()
+    }
+
+    fn segments(&self) -> Option<&dyn SegmentReads> {
+        Some(self.segments)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::raft::health::Health;
 use crate::raft::types::Applied;
 use crate::state::ShardState;
 use crate::store::keys::{self, Meta, STATE_PREFIX};
+use crate::store::segments::SegmentId;
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
 /// The metadata records of a Raft log.
@@ -49,6 +50,16 @@ impl NodeStore {
         let health = Arc::new(Health::new(self.corruption.clone()));
         let load = move || ShardState::load(shard, plane, store, health, spool);
         self.spool.run(load).await?.delete_stale_generations().await?;
+        // A reader that is left fails. Until the last batch the shard counts as present, so a crash does not leak the files.
+        let store = Arc::clone(&self.store);
+        let remove = move || {
+            let Some(segments) = store.segments() else {
+                return Ok(());
+            };
+            let mut numbers = segments.list(shard).into_keys();
+            numbers.try_for_each(|number| segments.remove(SegmentId { shard, number }))
+        };
+        self.spool.run(remove).await?;
 
         let mut batch = Batch::new();
         batch.delete(Table::Meta, keys::meta(shard, Meta::Applied));

@@ -11,6 +11,7 @@ use crate::raft::member::Member;
 use crate::snapshot::SnapshotReceiver;
 use crate::state::ShardState;
 use crate::state::digest::DigestOutcome;
+use crate::state::sealer::Sealer;
 use crate::store::StoreFailure;
 use crate::store::lookup::{Miss, cold_read};
 
@@ -109,9 +110,21 @@ impl StateReader {
         })
     }
 
+    /// The sealer of this replica, which the caller drives. There must be only one.
+    #[doc(hidden)]
+    pub fn sealer(&self) -> Sealer {
+        Sealer::new(Arc::clone(&self.state))
+    }
+
+    /// Whether so many old entries wait for the sealer that an import should wait too.
+    #[doc(hidden)]
+    pub fn is_sealer_behind(&self) -> bool {
+        self.state.is_sealer_behind()
+    }
+
     /// Begins to receive a snapshot of this shard from another node.
     pub fn receive_snapshot(&self) -> std::io::Result<SnapshotReceiver> {
-        SnapshotReceiver::new(&self.state)
+        Ok(SnapshotReceiver::new(&self.state))
     }
 }
 

@@ -1,13 +1,16 @@
 //! A model of the page cache, so that a simulation takes the paths of cold reads. Each key at which a read starts counts as a page.
 
 use std::collections::VecDeque;
+use std::io;
 use std::num::NonZeroU64;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use throng_protocol::ids::ShardId;
 
 use crate::store::image::Image;
 use crate::store::lookup::Lookup;
+use crate::store::segments::{Location, SegmentReads};
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
 
 /// The cold keys that stay cached after a read. They are more than one query reads, which would otherwise never finish.
@@ -70,5 +73,21 @@ impl Reads for CachedReads<'_> {
 
     fn is_cached(&self, lookup: Lookup<'_>) -> bool {
         self.cache.contains(lookup.from)
+    }
+
+    fn segments(&self) -> Option<&dyn SegmentReads> {
+        Some(self)
+    }
+}
+
+impl SegmentReads for CachedReads<'_> {
+    fn read(&self, shard: ShardId, at: &Location) -> io::Result<Bytes> {
+        self.cache.load(&at.crc.to_be_bytes());
+        self.image.read(shard, at)
+    }
+
+    fn try_read(&self, shard: ShardId, at: &Location) -> Option<Bytes> {
+        let is_cached = self.cache.contains(&at.crc.to_be_bytes());
+        self.image.try_read(shard, at).filter(|_| is_cached)
     }
 }

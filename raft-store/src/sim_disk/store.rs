@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
@@ -15,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::SimDisk;
 use crate::store::group_commit::{WriteQueue, commit_delay};
 use crate::store::metrics::StoreMetrics;
+use crate::store::segments::{Location, Pins, SegmentId, SegmentReads, Segments};
 use crate::store::{Batch, DeferredBatch, OnDurable, Reads, Store, StoreFailure, StoreFuture};
 
 /// The longest wait before [late](Store::submit_late) changes are queued: the checkpoint interval of the real store.
@@ -30,6 +33,7 @@ pub(super) struct SimStore {
     queue: Arc<WriteQueue>,
     deferred: DeferredQueue,
     metrics: Arc<StoreMetrics>,
+    pins: Pins,
 }
 
 impl SimStore {
@@ -44,6 +48,7 @@ impl SimStore {
             queue,
             deferred: DeferredQueue::default(),
             metrics,
+            pins: Pins::default(),
         }
     }
 }
@@ -149,6 +154,10 @@ impl Store for SimStore {
         Some(self.disk.durable().shard_bytes())
     }
 
+    fn segments(&self) -> Option<&dyn Segments> {
+        Some(self)
+    }
+
     fn room(&self) -> StoreFuture<'_> {
         Box::pin(self.queue.wait_capacity())
     }
@@ -159,5 +168,54 @@ impl Store for SimStore {
 
     fn metrics(&self) -> &StoreMetrics {
         &self.metrics
+    }
+}
+
+impl SegmentReads for SimStore {
+    fn read(&self, shard: ShardId, at: &Location) -> io::Result<Bytes> {
+        self.disk.live(self.epoch)?.read(shard, at)
+    }
+}
+
+/// A segment is written and deleted atomically and at once. The power-cut tests cover the steps of real files.
+impl Segments for SimStore {
+    fn list(&self, shard: ShardId) -> BTreeMap<u64, u64> {
+        let image = self.disk.durable();
+        let files = image.segment_files().iter().filter(|(id, _)| id.shard == shard);
+        files
+            .map(|(id, contents)| (id.number, contents.len() as u64))
+            .collect()
+    }
+
+    fn create(&self, shard: ShardId, contents: &[u8]) -> io::Result<u64> {
+        let mut inner = self.disk.shared.inner.lock();
+        inner.check_open(self.epoch)?;
+        if inner.full {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        if inner.failing {
+            return Err(io::Error::other("a sync of the simulated disk has failed"));
+        }
+        let numbers = inner.durable.segment_files().keys().map(|id| id.number);
+        inner.last_segment = numbers.fold(inner.last_segment, u64::max) + 1;
+        let number = inner.last_segment;
+        let files = Arc::make_mut(&mut inner.durable).segment_files_mut();
+        files.insert(SegmentId { shard, number }, Bytes::copy_from_slice(contents));
+        Ok(number)
+    }
+
+    fn remove(&self, id: SegmentId) -> io::Result<()> {
+        let mut inner = self.disk.shared.inner.lock();
+        inner.check_open(self.epoch)?;
+        Arc::make_mut(&mut inner.durable).segment_files_mut().remove(&id);
+        Ok(())
+    }
+
+    fn free_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
+    fn pins(&self) -> &Pins {
+        &self.pins
     }
 }

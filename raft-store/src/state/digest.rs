@@ -18,16 +18,11 @@ use crate::log::decode_meta;
 use crate::raft::health::Health;
 use crate::raft::types::Applied;
 use crate::store::keys::{self, Meta};
-use crate::store::{KEY_BYTES_MAX, Limit, Reads, Store, StoreFailure, Table, record};
+use crate::store::sealed::{ReadError, StateReads};
+use crate::store::{KEY_BYTES_MAX, Reads, Store, StoreFailure, Table, record};
 
 /// The digests that a replica keeps or computes at a time, for concurrent operators. A further one cancels the oldest.
 const DIGESTS_MAX: usize = 3;
-
-/// The records read between two checks for cancellation.
-const PAGE: Limit = Limit {
-    records: 4_096,
-    bytes: 1024 * 1024,
-};
 
 /// The state of one digest computation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,24 +137,24 @@ impl Job {
             .overlay
             .range(&[], &[u8::MAX; KEY_BYTES_MAX], false)
             .peekable();
-        let mut from = keys::generation(self.shard, self.generation);
-        let end = keys::generation_end(self.shard, self.generation);
+        let stored = StateReads::new(reads, self.shard, self.generation);
+        let mut cursor = Bytes::new();
         loop {
             if self.slot.strong_count() == 0 {
                 return Err(Abort::Other("it was cancelled".to_owned()));
             }
-            let page = reads.scan(Table::State, &from, &end, PAGE)?;
-            let Some((last, _)) = page.last() else { break };
-            from = keys::successor(last);
-            for (stored_key, record) in &page {
-                let key = keys::state_inner(stored_key);
+            let page = stored.next_page(&mut cursor).map_err(|error| self.abort(error))?;
+            if page.is_empty() {
+                break;
+            }
+            for (key, value) in &page {
                 let mut is_replaced = false;
-                while let Some((newer, value)) = buffered.next_if(|(newer, _)| **newer <= *key) {
-                    is_replaced = *newer == *key;
+                while let Some((newer, value)) = buffered.next_if(|(newer, _)| **newer <= **key) {
+                    is_replaced = *newer == **key;
                     add(newer, value);
                 }
                 if !is_replaced {
-                    add(&key, Some(&self.open(Table::State, stored_key, record)?));
+                    add(key, Some(value));
                 }
             }
         }
@@ -171,8 +166,10 @@ impl Job {
     fn check_position(&self, reads: &dyn Reads) -> Result<(), Abort> {
         let key = keys::meta(self.shard, Meta::Applied);
         let durable: Applied = match reads.get(Table::Meta, &key)? {
-            Some(record) => decode_meta(self.open(Table::Meta, &key, &record)?)
-                .map_err(|error| Abort::Other(error.to_string()))?,
+            Some(record) => decode_meta(
+                record::open(Table::Meta, &key, &record).map_err(|error| self.abort(error.into()))?,
+            )
+            .map_err(|error| Abort::Other(error.to_string()))?,
             None => Applied::default(),
         };
         if durable.generation != self.generation || durable.log_id.is_some_and(|id| id.index > self.index) {
@@ -183,8 +180,11 @@ impl Job {
         Ok(())
     }
 
-    fn open(&self, table: Table, key: &[u8], record: &Bytes) -> Result<Bytes, Abort> {
-        record::open(table, key, record)
-            .map_err(|error| Abort::Other(self.health.corrupt_record(&*self.store, &error)))
+    fn abort(&self, error: ReadError) -> Abort {
+        match error {
+            ReadError::Store(failure) => Abort::Store(failure),
+            ReadError::Record(error) => Abort::Other(self.health.corrupt_record(&*self.store, &error)),
+            ReadError::Miss => Abort::Other(error.to_string()),
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use throng_state::{View, ViewError};
@@ -12,7 +13,8 @@ use crate::state::{LiveState, ShardState};
 use crate::store::keys;
 use crate::store::lookup::{Lookup as StoreLookup, Miss};
 use crate::store::merged::order;
-use crate::store::record;
+use crate::store::sealed::{ReadError, StateReads};
+use crate::store::segments::SegmentReads;
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
 
 /// A shard's records while the overlay's lock is held.
@@ -56,35 +58,52 @@ impl<'a> LiveView<'a> {
         self.live.applied.log_id.map_or(0, |log_id| log_id.index)
     }
 
-    /// Runs `read`, which makes the call that `lookup` describes.
+    /// Runs `read` on the stored state. It makes the call that `lookup` describes with the state machine's keys.
     fn read<R>(
         &self,
         lookup: StoreLookup<'_>,
-        read: impl Fn(&dyn Reads) -> Result<R, StoreFailure>,
+        read: impl Fn(&StateReads<'_>) -> Result<R, ReadError>,
     ) -> Result<R, ViewError> {
-        let mut result = None;
+        let (shard, generation) = (self.state.shard, self.live.applied.generation);
+        let mut result = Err(ReadError::Miss);
         let mut work = |reads: &dyn Reads| {
-            match self.miss {
-                Some(miss) if !reads.is_cached(lookup) => _ = miss.set(lookup.into()),
-                _ => result = Some(read(reads)?),
+            let mut stored = StateReads::new(reads, shard, generation);
+            if self.miss.is_some() {
+                stored = stored.non_blocking();
             }
-            Ok(())
+            result = read(&stored);
+            if stored.blocks_read() > 0 {
+                let blocks_read = &self.state.store.metrics().sealing.blocks_read;
+                blocks_read.fetch_add(stored.blocks_read(), Relaxed);
+            }
+            match &result {
+                Err(ReadError::Store(failure)) => Err(failure.clone()),
+                _ => Ok(()),
+            }
         };
         let done = match self.reads {
             Some(reads) => work(reads),
             None => self.state.store.read(&mut work),
         };
         done.map_err(|failure| ViewError(failure.to_string()))?;
-        result.ok_or_else(|| ViewError("the record is not in memory".to_owned()))
+        result.map_err(|error| self.on_error(lookup, &error))
+    }
+
+    fn on_error(&self, lookup: StoreLookup<'_>, error: &ReadError) -> ViewError {
+        if let ReadError::Record(error) = error {
+            return ViewError(self.state.health.corrupt_record(&*self.state.store, error));
+        }
+        if let Some(miss) = self.miss {
+            let whole = |key| keys::state(self.state.shard, self.live.applied.generation, key);
+            let (from, to) = (whole(lookup.from), lookup.to.map(whole));
+            let (from, to) = (&from[..], to.as_deref());
+            let _ = miss.set(StoreLookup { from, to, ..lookup }.into());
+        }
+        ViewError(error.to_string())
     }
 
     fn check(&self) -> Result<(), ViewError> {
         self.state.health.check().map_err(ViewError)
-    }
-
-    fn open(&self, key: &Bytes, record: &Bytes) -> Result<Bytes, ViewError> {
-        record::open(Table::State, key, record)
-            .map_err(|error| ViewError(self.state.health.corrupt_record(&*self.state.store, &error)))
     }
 
     /// Stored records of a range, as the state machine sees them.
@@ -95,18 +114,11 @@ impl<'a> LiveView<'a> {
         records: usize,
         reverse: bool,
     ) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
-        let shard = self.state.shard;
-        let generation = self.live.applied.generation;
-        let from = keys::state(shard, generation, from);
-        let to = keys::state(shard, generation, to);
         let lookup = StoreLookup {
             is_reverse: reverse,
-            ..StoreLookup::range(Table::State, &from, &to, Limit::records(records))
+            ..StoreLookup::range(Table::State, from, to, Limit::records(records))
         };
-        let page = self.read(lookup, |reads| lookup.scan(reads))?;
-        page.iter()
-            .map(|(key, record)| Ok((keys::state_inner(key), self.open(key, record)?)))
-            .collect()
+        self.read(lookup, |stored| stored.scan(from, to, lookup.limit, reverse))
     }
 
     /// Scans a range of the overlay merged over the store, in descending order if `reverse`.
@@ -172,12 +184,7 @@ impl View for LiveView<'_> {
         if let Some(unflushed) = self.live.overlay.get(key) {
             return Ok(unflushed.map(Bytes::copy_from_slice));
         }
-        let key = keys::state(self.state.shard, self.live.applied.generation, key);
-        let lookup = StoreLookup::point(Table::State, &key);
-        match self.read(lookup, |reads| reads.get(Table::State, &key))? {
-            Some(record) => self.open(&key, &record).map(Some),
-            None => Ok(None),
-        }
+        self.read(StoreLookup::point(Table::State, key), |stored| stored.get(key))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
@@ -231,6 +238,10 @@ impl Reads for FailureTrackingReads<'_> {
 
     fn is_cached(&self, lookup: StoreLookup<'_>) -> bool {
         self.reads.is_cached(lookup)
+    }
+
+    fn segments(&self) -> Option<&dyn SegmentReads> {
+        self.reads.segments()
     }
 }
 

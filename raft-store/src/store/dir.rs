@@ -6,6 +6,7 @@
 //! | `FORMAT` | the highest cluster version (level) whose data the directory may hold; raised before any such data is written |
 //! | `DAMAGED` | describes corruption that was detected while the store was open |
 //! | `SIZES` | a cache of the bytes per shard; it is rebuilt if it is missing or outdated |
+//! | `segments/` | the immutable files of sealed history, from format 5 on |
 //! | `data/` | the LMDB environment, and `UNCLEAN` while the WAL may hold writes that LMDB lacks |
 
 use std::fs::{self, File};

@@ -1,12 +1,14 @@
 //! The contents of a simulated disk: three ordered maps with LMDB's read semantics. Also the reference model of the conformance suite.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Bound;
 
 use bytes::Bytes;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 
+use crate::store::segments::{Location, SegmentId, SegmentReads};
 use crate::store::sizes::StateSizes;
 use crate::store::{Batch, Limit, Op, Reads, Records, StoreFailure, Table, check_key};
 
@@ -18,6 +20,7 @@ pub struct Image {
     log: Map,
     meta: Map,
     state: Map,
+    segments: BTreeMap<SegmentId, Bytes>,
     sizes: StateSizes,
     level: ClusterVersion,
 }
@@ -28,6 +31,7 @@ impl Default for Image {
             log: Map::new(),
             meta: Map::new(),
             state: Map::new(),
+            segments: BTreeMap::new(),
             sizes: StateSizes::default(),
             level: ClusterVersion::V1,
         }
@@ -68,7 +72,22 @@ impl Image {
     }
 
     pub(crate) fn shard_bytes(&self) -> BTreeMap<ShardId, u64> {
-        self.sizes.by_shard()
+        let mut shards = self.sizes.by_shard();
+        for (id, contents) in &self.segments {
+            *shards.entry(id.shard).or_default() += contents.len() as u64;
+        }
+        shards
+    }
+
+    /// The contents of the segments.
+    #[doc(hidden)]
+    pub fn segment_files(&self) -> &BTreeMap<SegmentId, Bytes> {
+        &self.segments
+    }
+
+    #[doc(hidden)]
+    pub fn segment_files_mut(&mut self) -> &mut BTreeMap<SegmentId, Bytes> {
+        &mut self.segments
     }
 
     /// The format: the highest cluster version whose data the image may contain.
@@ -146,5 +165,19 @@ impl Reads for Image {
 
     fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
         Ok(collect(range(self.map(table), from, to).rev(), limit))
+    }
+
+    fn segments(&self) -> Option<&dyn SegmentReads> {
+        Some(self)
+    }
+}
+
+impl SegmentReads for Image {
+    fn read(&self, shard: ShardId, at: &Location) -> io::Result<Bytes> {
+        let number = at.segment;
+        let segment = self.segments.get(&SegmentId { shard, number });
+        let segment = segment.ok_or(io::ErrorKind::NotFound)?;
+        let frame = segment.get(at.offset as usize..at.offset as usize + at.length as usize);
+        Ok(segment.slice_ref(frame.ok_or(io::ErrorKind::UnexpectedEof)?))
     }
 }

@@ -92,6 +92,17 @@ pub(crate) fn state_inner(key: &Bytes) -> Bytes {
     key.slice(STATE_PREFIX.min(key.len())..)
 }
 
+/// The shard, the generation and the state machine's key of a state key.
+pub(crate) fn split_state(key: &[u8]) -> Option<(ShardId, u32, &[u8])> {
+    let (shard, rest) = key.split_first_chunk()?;
+    let (generation, inner) = rest.split_first_chunk()?;
+    Some((
+        ShardId(u32::from_be_bytes(*shard)),
+        u32::from_be_bytes(*generation),
+        inner,
+    ))
+}
+
 /// The first key of a generation.
 pub(crate) fn generation(shard: ShardId, generation: u32) -> Bytes {
     state(shard, generation, &[])

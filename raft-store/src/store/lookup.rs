@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::sealed::{ReadError, StateReads};
 use super::spool::Spool;
 use super::{Limit, Reads, Records, Store, StoreFailure, Table, keys};
 
@@ -88,7 +89,22 @@ impl Miss {
             limit: self.limit,
             is_reverse: self.is_reverse,
         };
-        let _ = store.read(&mut |reads| lookup.scan(reads).map(drop));
+        let _ = store.read(&mut |reads| match keys::split_state(&self.from) {
+            Some((shard, generation, from)) if self.table == Table::State => {
+                let state = StateReads::new(reads, shard, generation);
+                let fetched = match self.to.as_deref().and_then(keys::split_state) {
+                    Some((.., to)) => state.scan(from, to, self.limit, self.is_reverse).map(drop),
+                    None => state.get(from).map(drop),
+                };
+                let blocks_read = &store.metrics().sealing.blocks_read;
+                blocks_read.fetch_add(state.blocks_read(), Ordering::Relaxed);
+                match fetched {
+                    Err(ReadError::Store(failure)) => Err(failure),
+                    _ => Ok(()),
+                }
+            }
+            _ => lookup.scan(reads).map(drop),
+        });
     }
 
     /// [`Self::fetch`] on a blocking thread.

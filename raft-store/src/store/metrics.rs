@@ -1,10 +1,12 @@
 //! The store's counters as plain atomics, independent of any metrics format. The node exports them at `/metrics`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use throng_protocol::ids::ShardId;
 
 /// Counters of one node's store. All but [`queued_bytes`](Self::queued_bytes) only grow.
 #[derive(Debug, Default)]
@@ -41,6 +43,41 @@ pub struct StoreMetrics {
     /// Measured at every LMDB commit; `None` for a store without a file.
     #[doc(hidden)]
     pub space: Arc<Mutex<Option<StoreSpace>>>,
+    #[doc(hidden)]
+    pub sealing: SealingMetrics,
+}
+
+/// Counters of sealed history.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct SealingMetrics {
+    /// Records that were moved into segments.
+    pub sealed_records: AtomicU64,
+    /// Sealed records that were changed or deleted, counted when their blocks are rewritten.
+    pub changed_records: AtomicU64,
+    /// Blocks that commands and queries have decompressed.
+    pub blocks_read: AtomicU64,
+    /// Segments that compaction has replaced.
+    pub segments_rewritten: AtomicU64,
+    pub scrubbed_bytes: AtomicU64,
+    /// Failed steps of the sealers.
+    pub errors: AtomicU64,
+    /// The state of each running sealer.
+    pub replicas: Mutex<BTreeMap<ShardId, SealerStatus>>,
+}
+
+/// The state of one replica's sealer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct SealerStatus {
+    pub segments: u64,
+    pub segment_bytes: u64,
+    /// Whether it has work that is due.
+    pub is_busy: bool,
+    /// The progress in percent of a sweep that seals a backlog, as after an upgrade.
+    pub progress: Option<u8>,
+    /// For how long removed text has been in a segment beyond its deadline.
+    pub purge_overdue: Duration,
 }
 
 /// The size of a store and its room for growth, in bytes.
@@ -49,6 +86,8 @@ pub struct StoreMetrics {
 pub struct StoreSpace {
     /// The length of the data file, including its free pages.
     pub used: u64,
+    /// The length of all segments, which are outside the map.
+    pub segments: u64,
     /// How much the file can grow before the file system or the map is full.
     pub free: u64,
     /// The size of the memory map.

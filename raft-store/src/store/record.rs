@@ -13,6 +13,9 @@ use crate::store::Table;
 /// The version of the framing.
 pub const RECORD_VERSION: u8 = 1;
 
+/// In place of the version, marks a deleted state record that a segment may still have.
+const TOMBSTONE: u8 = 0x80;
+
 /// The size of the header: version and checksum.
 pub const RECORD_HEADER_BYTES: usize = 5;
 
@@ -53,15 +56,30 @@ pub(crate) fn put_sealed_by(out: &mut BytesMut, key: &[u8], write: impl FnOnce(&
     out.put_u8(RECORD_VERSION);
     out.put_u32(0);
     write(out);
-    let checksum = checksum(key, &out[RECORD_HEADER_BYTES..]);
+    let checksum = checksum(RECORD_VERSION, key, &out[RECORD_HEADER_BYTES..]);
     out[1..RECORD_HEADER_BYTES].copy_from_slice(&checksum.to_be_bytes());
     out.split().freeze()
+}
+
+/// The tombstone of a state record.
+pub(crate) fn tombstone(key: &[u8]) -> Bytes {
+    let [a, b, c, d] = checksum(TOMBSTONE, key, &[]).to_be_bytes();
+    Bytes::copy_from_slice(&[TOMBSTONE, a, b, c, d])
 }
 
 /// Checks a record and returns its payload, sharing its memory.
 pub fn open(table: Table, key: &[u8], record: &Bytes) -> Result<Bytes, RecordError> {
     check(table, key, record)?;
-    Ok(record.slice(RECORD_HEADER_BYTES..))
+    payload(record).ok_or_else(|| RecordError::new(table, key, "it is a tombstone"))
+}
+
+/// Like [`open`] for the state table, but `None` for a tombstone.
+pub(crate) fn open_state(key: &[u8], record: &Bytes) -> Result<Option<Bytes>, RecordError> {
+    check(Table::State, key, record).map(|()| payload(record))
+}
+
+fn payload(record: &Bytes) -> Option<Bytes> {
+    (record[0] != TOMBSTONE).then(|| record.slice(RECORD_HEADER_BYTES..))
 }
 
 /// Verifies a record's length, version and checksum.
@@ -73,19 +91,19 @@ pub fn check(table: Table, key: &[u8], record: &[u8]) -> Result<(), RecordError>
             format!("it has only {} bytes", record.len()),
         ));
     };
-    if *version != RECORD_VERSION {
+    if *version != RECORD_VERSION && (table, *version) != (Table::State, TOMBSTONE) {
         let reason = format!("its version is {version}, this build reads {RECORD_VERSION}");
         return Err(RecordError::new(table, key, reason));
     }
-    if u32::from_be_bytes([*a, *b, *c, *d]) != checksum(key, payload) {
+    if u32::from_be_bytes([*a, *b, *c, *d]) != checksum(*version, key, payload) {
         return Err(RecordError::new(table, key, "its checksum does not match"));
     }
     Ok(())
 }
 
-fn checksum(key: &[u8], payload: &[u8]) -> u32 {
+fn checksum(version: u8, key: &[u8], payload: &[u8]) -> u32 {
     let mut crc = crc32fast::Hasher::new();
-    crc.update(&[RECORD_VERSION]);
+    crc.update(&[version]);
     crc.update(key);
     crc.update(payload);
     crc.finalize()

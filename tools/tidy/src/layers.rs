@@ -32,6 +32,7 @@ pub const LAYERS: &[(&str, &[&str])] = &[
             "command",
             "format",
             "keys",
+            "sealing",
             "effect",
             "outcome",
             "cluster_version",
@@ -82,8 +83,8 @@ pub const LAYERS: &[(&str, &[&str])] = &[
     (
         "raft-store/src/",
         &[
-            "store", "wal", "lmdb", "sim_disk", "raft", "log", "state", "snapshot", "replica", "backup",
-            "node", "golden",
+            "store", "wal", "lmdb", "sim_disk", "raft", "log", "state", "transfer", "snapshot", "replica",
+            "backup", "node", "golden",
         ],
     ),
 ];

@@ -1,0 +1,663 @@
+//! The sealer: moves a replica's old records into [segments](crate::store::segments), and compacts, deletes and scrubs those.
+//!
+//! No step changes what a read returns, so each replica seals on its own. A step has this order:
+//!
+//! 1. The [flush log](super::flush_log) keeps every flush that is not durable yet, or starts from now on.
+//! 2. One read transaction yields the new blocks.
+//! 3. Their segment and its directory entry are fsynced.
+//! 4. One late batch, in order with the flushes, changes the index and deletes the merged records. It spares the keys of the logged
+//!    flushes, whose newer values keep hiding the blocks.
+//! 5. Once that batch is durable, and all earlier readers have ended, the segments without live blocks are deleted.
+//!
+//! A crash therefore leaves at most files to which nothing refers. After a start, an error, a cancelled step or a snapshot transfer, the
+//! sealer flushes the store and derives its state from the index again; only then does it delete such files.
+
+mod agenda;
+mod ledger;
+mod rewrite;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use throng_planted::injected_bug;
+use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::time::Instant;
+
+use self::agenda::Agenda;
+use self::ledger::Ledger;
+use self::rewrite::{Plan, Policy, io_failure};
+use super::ShardState;
+use crate::log::{decode_meta, load_meta};
+use crate::raft::types::Applied;
+use crate::store::block::BLOCK_BYTES;
+use crate::store::keys::{self, Meta};
+use crate::store::metrics::SealerStatus;
+use crate::store::sealed::{
+    MARKS_COMPLETE, PURGE_MARKS, ReadError, SEALED_FORMAT, STAGED, StateReads, index_key, prefix_end,
+    put_change,
+};
+use crate::store::segments::{Descriptor, SEGMENT_BYTES, SegmentId, Segments};
+use crate::store::spool::Spool;
+use crate::store::{Batch, DeferredBatch, Table, closed, flush, submit_and_wait};
+
+/// The pause of a sealer without work, and of one that expects a large flush.
+const IDLE: Duration = Duration::from_secs(1);
+const FLUSH_POLL: Duration = Duration::from_millis(50);
+
+/// The first and the longest pause after a failed step.
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+/// The bytes that wait for the sealer before imports have to wait too. They bound the growth of LMDB's file, which never shrinks.
+const BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The free disk space below which only removals are sealed, and the space that even those leave to LMDB and the WAL.
+const RESERVE_BYTES: u64 = 64 * 1024 * 1024;
+const REMOVAL_RESERVE_BYTES: u64 = 8 * 1024 * 1024;
+
+/// How long the blocks of an interrupted snapshot transfer wait for the next attempt.
+const STAGED_LIFETIME: Duration = Duration::from_secs(15 * 60);
+
+/// The usual compression ratio of history, by which a step reads enough for one segment.
+const COMPRESSION_RATIO: usize = 3;
+
+/// The mean size of a block and of a segment on a simulated disk, so that a short run has many.
+const SIMULATED_SIZES: (usize, usize) = (512, 4_096);
+
+/// The settings of a step.
+#[derive(Debug, Clone, Copy)]
+pub struct SealOptions {
+    /// The age at which an entry is sealed.
+    pub seal_after: Duration,
+    /// The rate at which records and blocks are read.
+    pub bytes_per_second: u64,
+    /// The time after which a segment with removed records is rewritten.
+    pub purge_after: Duration,
+    /// The time in which every segment is checked once.
+    pub scrub_interval: Duration,
+    /// The mean size of a block before compression.
+    pub block_bytes: usize,
+    pub segment_bytes: usize,
+}
+
+impl Default for SealOptions {
+    fn default() -> Self {
+        Self {
+            // A day more than the idempotency window, at whose end an entry is read once more.
+            seal_after: Duration::from_secs(3 * 86_400),
+            bytes_per_second: 32 * 1024 * 1024,
+            purge_after: Duration::from_secs(3_600),
+            scrub_interval: Duration::from_secs(7 * 86_400),
+            block_bytes: BLOCK_BYTES,
+            segment_bytes: SEGMENT_BYTES,
+        }
+    }
+}
+
+/// Keeps the sealer from changing the index and from deleting segments, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct SealerPause {
+    _guard: OwnedMutexGuard<bool>,
+}
+
+impl ShardState {
+    /// Waits until the sealer's writes are durable, and pauses it. It reloads afterwards, and deletes the shard's segments to which
+    /// neither the index nor a staged block of the current generation refers. The caller need not write purge marks.
+    pub async fn pause_sealer(&self) -> io::Result<SealerPause> {
+        let mut guard = Arc::clone(&self.maintenance).lock_owned().await;
+        *guard = false;
+        self.flush_log.lock().stop();
+        flush(&*self.store).await?;
+        Ok(SealerPause { _guard: guard })
+    }
+
+    /// Whether so many old entries wait for the sealer that an import should wait too.
+    pub fn is_sealer_behind(&self) -> bool {
+        let flushes = self.flush_log.lock();
+        flushes.is_recording()
+            && flushes.bytes() + self.sealing_backlog.load(Ordering::Relaxed) >= BACKLOG_BYTES_MAX
+    }
+}
+
+/// The sealer of one replica. There must be only one.
+#[derive(Debug)]
+pub struct Sealer {
+    state: Arc<ShardState>,
+    generation: u32,
+    ledger: Ledger,
+    loaded_at: Instant,
+    agenda: Agenda,
+    /// The segments to delete, each with the last epoch whose readers may use it.
+    obsolete: BTreeMap<u64, u64>,
+    /// The last segment that was scrubbed, and when.
+    scrubbed: (Option<u64>, Instant),
+    may_grow: bool,
+    retry_delay: Duration,
+}
+
+type Job<T> = Box<dyn FnOnce(&StateReads<'_>, &dyn Segments) -> Result<T, ReadError> + Send>;
+
+impl Sealer {
+    pub(crate) fn new(state: Arc<ShardState>) -> Self {
+        Self {
+            state,
+            generation: 0,
+            ledger: Ledger::default(),
+            loaded_at: Instant::now(),
+            agenda: Agenda::default(),
+            obsolete: BTreeMap::new(),
+            scrubbed: (None, Instant::now()),
+            may_grow: true,
+            retry_delay: RETRY_DELAYS.0,
+        }
+    }
+
+    /// The state after the last step.
+    pub fn status(&self) -> SealerStatus {
+        let replicas = self.state.store.metrics().sealing.replicas.lock();
+        replicas.get(&self.state.shard).copied().unwrap_or_default()
+    }
+
+    /// Does a bounded amount of work, and returns the pause before the next call. It does nothing below cluster version 5. Corruption
+    /// stops the replica; any other error is logged, and retried by later calls.
+    pub fn step(&mut self, options: &SealOptions, now_ms: u64) -> BoxFuture<'_, Duration> {
+        let mut options = *options;
+        if matches!(self.state.spool, Spool::Memory) {
+            options.block_bytes = options.block_bytes.min(SIMULATED_SIZES.0);
+            options.segment_bytes = options.segment_bytes.min(SIMULATED_SIZES.1);
+        }
+        Box::pin(async move {
+            let Ok(mut is_loaded) = Arc::clone(&self.state.maintenance).try_lock_owned() else {
+                return IDLE;
+            };
+            if self.state.health.reason().is_some() || !(*is_loaded || self.may_seal()) {
+                return IDLE;
+            }
+            let started = Instant::now();
+            // An error or a cancellation leaves it false.
+            let needs_load =
+                !std::mem::replace(&mut *is_loaded, false) || !self.state.flush_log.lock().is_recording();
+            let result = self.run(needs_load, &options, now_ms).await;
+            *is_loaded = result.is_ok();
+            self.publish(&options, now_ms, result != Ok(0));
+            match result {
+                Ok(0) if self.state.flush_log.lock().bytes() > options.segment_bytes / 4 => FLUSH_POLL,
+                Ok(0) if !self.agenda.has_ranges() => IDLE,
+                Ok(bytes) => {
+                    self.retry_delay = RETRY_DELAYS.0;
+                    let cost = Duration::from_secs_f64(bytes as f64 / options.bytes_per_second.max(1) as f64);
+                    cost.saturating_sub(started.elapsed())
+                }
+                Err(error) => self.on_error(&error),
+            }
+        })
+    }
+
+    fn may_seal(&self) -> bool {
+        let store = &self.state.store;
+        store.segments().is_some()
+            && store.level() >= SEALED_FORMAT
+            && self.state.level().is_ok_and(|level| level >= SEALED_FORMAT)
+    }
+
+    fn on_error(&mut self, error: &ReadError) -> Duration {
+        let state = &self.state;
+        state
+            .store
+            .metrics()
+            .sealing
+            .errors
+            .fetch_add(1, Ordering::Relaxed);
+        match error {
+            ReadError::Record(error) => drop(state.health.corrupt_record(&*state.store, error)),
+            _ => tracing::warn!(shard = %state.shard, %error, "old history could not be sealed; retrying"),
+        }
+        let delay = self.retry_delay;
+        self.retry_delay = (2 * delay).min(RETRY_DELAYS.1);
+        delay
+    }
+
+    /// Returns the bytes of its work.
+    async fn run(
+        &mut self,
+        needs_load: bool,
+        options: &SealOptions,
+        now_ms: u64,
+    ) -> Result<usize, ReadError> {
+        if needs_load {
+            self.load(now_ms).await?;
+        }
+        if !self.ledger.staged.is_empty() && self.loaded_at.elapsed() >= STAGED_LIFETIME {
+            self.drop_staged().await?;
+        }
+        let policy = Policy {
+            now_ms,
+            age_ms: millis(options.seal_after),
+            block_bytes: options.block_bytes,
+            budget: options.segment_bytes * COMPRESSION_RATIO,
+            may_grow: true,
+        };
+        let durable = self.state.durable.load(Ordering::Acquire);
+        while let Some(records) = { self.state.flush_log.lock().pop(durable) } {
+            self.agenda.add(&records, &policy);
+        }
+        self.state
+            .sealing_backlog
+            .store(self.agenda.backlog_bytes(), Ordering::Relaxed);
+        if !self.may_grow {
+            self.check_space().await?;
+        }
+        if self.agenda.start_sweep(options.seal_after) {
+            self.find_obsolete();
+        }
+        let mut bytes = self.seal(policy).await?;
+        // Compaction would only add files while a transfer keeps the earlier ones.
+        if self.delete_obsolete().await? {
+            let size = options.segment_bytes as u64;
+            let mut victims =
+                self.ledger
+                    .purges(now_ms.saturating_sub(millis(options.purge_after)), now_ms, size);
+            if victims.is_empty() && !self.agenda.has_ranges() {
+                victims = self.ledger.compactions(size);
+            }
+            bytes += self.compact(victims, now_ms).await?;
+        }
+        Ok(bytes + self.scrub(options.scrub_interval, now_ms).await?)
+    }
+
+    /// Runs blocking work on a view of the current generation. It holds no handle of the replica, which may stop meanwhile.
+    async fn read<T: Send + 'static>(&self, job: Job<T>) -> Result<T, ReadError> {
+        let (store, shard, generation) = (Arc::clone(&self.state.store), self.state.shard, self.generation);
+        let (sender, result) = oneshot::channel();
+        let work: Box<dyn FnOnce() -> io::Result<()> + Send> = Box::new(move || {
+            let segments = store.segments().ok_or(io::ErrorKind::Unsupported)?;
+            let mut job = Some((job, sender));
+            Ok(store.read(&mut |reads| {
+                if let Some((job, sender)) = job.take() {
+                    let _ = sender.send(job(&StateReads::new(reads, shard, generation), segments));
+                }
+                Ok(())
+            })?)
+        });
+        self.state
+            .spool
+            .run(work)
+            .await
+            .map_err(|error| io_failure(&error))?;
+        result.await.map_err(|_| closed())?
+    }
+
+    async fn load(&mut self, now_ms: u64) -> Result<(), ReadError> {
+        let state = Arc::clone(&self.state);
+        // Every later flush is logged and leaves tombstones, and every earlier one is durable after this.
+        state.flush_log.lock().restart();
+        flush(&*state.store).await?;
+        self.generation = state.live.read().applied.generation;
+        let stored = load_meta(&*state.store, &state.health, state.shard, Meta::Applied);
+        let stored = stored.and_then(|stored| stored.map_or_else(|| Ok(Applied::default()), decode_meta));
+        if stored.map_err(|error| io_failure(&error))?.generation != self.generation {
+            return Err(io_failure(&io::Error::other(
+                "the install of a snapshot was interrupted",
+            )));
+        }
+        let shard = state.shard;
+        self.ledger = self
+            .read(Box::new(move |state, segments| {
+                Ledger::load(state, shard, &segments.list(shard))
+            }))
+            .await?;
+        (self.loaded_at, self.agenda) = (Instant::now(), Agenda::default());
+        self.obsolete.clear();
+        if !self.ledger.has_all_marks && !self.ledger.segments.is_empty() {
+            let sparse = self
+                .ledger
+                .segments
+                .iter()
+                .filter(|(_, segment)| segment.live_bytes < segment.bytes);
+            let mut plan = Plan::default();
+            plan.marks.extend(sparse.map(|(number, _)| *number));
+            self.commit(plan, now_ms).await?;
+        }
+        Ok(())
+    }
+
+    async fn drop_staged(&mut self) -> Result<(), ReadError> {
+        self.check_current()?;
+        let [from, to] =
+            [STAGED, prefix_end(STAGED)].map(|key| keys::state(self.state.shard, self.generation, &key));
+        let mut batch = Batch::new();
+        batch.delete_range(Table::State, from, to);
+        submit_and_wait(&*self.state.store, batch).await?;
+        self.ledger.staged.clear();
+        self.find_obsolete();
+        Ok(())
+    }
+
+    fn check_current(&self) -> Result<(), ReadError> {
+        match self.state.flush_log.lock().is_retired {
+            true => Err(closed().into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Notes whether the disk has room to seal more, and resumes when it has again.
+    async fn check_space(&mut self) -> Result<(), ReadError> {
+        let may_grow = self
+            .read(Box::new(|_, segments| Ok(segments.free_bytes() >= RESERVE_BYTES)))
+            .await?;
+        if !may_grow {
+            self.state
+                .store
+                .metrics()
+                .sealing
+                .errors
+                .fetch_add(1, Ordering::Relaxed);
+        }
+        match (std::mem::replace(&mut self.may_grow, may_grow), may_grow) {
+            (true, false) => {
+                tracing::warn!(shard = %self.state.shard, "the disk is nearly full; old history is not sealed until it has room")
+            }
+            (false, true) => self.agenda.request_sweep(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn seal(&mut self, policy: Policy) -> Result<usize, ReadError> {
+        let Some(mut ranges) = self.agenda.take() else {
+            return Ok(0);
+        };
+        self.check_space().await?;
+        let may_grow = self.may_grow;
+        let planned = self.read(Box::new(move |state, _| {
+            Ok((
+                rewrite::plan(state, Policy { may_grow, ..policy }, &mut ranges)?,
+                ranges,
+            ))
+        }));
+        let (plan, rest) = planned.await?;
+        self.agenda.finish(rest, &plan);
+        let (bytes, sealed, changed) = (
+            plan.unsealed_bytes + plan.block_bytes,
+            plan.sealed_records,
+            plan.changed_records,
+        );
+        if plan.merged.is_empty() {
+            return Ok(if self.agenda.has_ranges() { bytes } else { 0 });
+        }
+        self.commit(plan, policy.now_ms).await?;
+        let metrics = &self.state.store.metrics().sealing;
+        metrics.sealed_records.fetch_add(sealed, Ordering::Relaxed);
+        metrics.changed_records.fetch_add(changed, Ordering::Relaxed);
+        self.state
+            .sealing_backlog
+            .store(self.agenda.backlog_bytes(), Ordering::Relaxed);
+        Ok(bytes)
+    }
+
+    /// Copies the live blocks of some segments into a new one.
+    async fn compact(&mut self, victims: Vec<u64>, now_ms: u64) -> Result<usize, ReadError> {
+        if victims.is_empty() {
+            return Ok(0);
+        }
+        let (count, search) = (victims.len() as u64, self.ledger.search(victims));
+        let planned = self.read(Box::new(move |state, _| {
+            let mut plan = Plan::default();
+            search.run(state, &mut |block, frame| {
+                plan.segment
+                    .push(block.summary.clone(), &frame, block.superseded.clone());
+                plan.replaced.push(block);
+            })?;
+            Ok(plan)
+        }));
+        let plan = planned.await?;
+        let bytes = plan.segment.bytes();
+        self.commit(plan, now_ms).await?;
+        self.state
+            .store
+            .metrics()
+            .sealing
+            .segments_rewritten
+            .fetch_add(count, Ordering::Relaxed);
+        Ok(bytes)
+    }
+
+    /// Steps 3 and 4.
+    async fn commit(&mut self, mut plan: Plan, now_ms: u64) -> Result<(), ReadError> {
+        let (shard, mut writer) = (self.state.shard, std::mem::take(&mut plan.segment));
+        let bytes = writer.bytes() as u64;
+        let added = self.files(Box::new(move |segments| {
+            match bytes == 0 || segments.free_bytes() >= bytes + REMOVAL_RESERVE_BYTES {
+                true => writer.write(segments, shard),
+                false => Err(io::ErrorKind::StorageFull.into()),
+            }
+        }));
+        let added = added.await?;
+        let emptied: Vec<u64> = plan
+            .replaced
+            .iter()
+            .filter_map(|block| self.ledger.remove(block))
+            .collect();
+        let mut batch = self.index_changes(&plan, added, bytes, &emptied, now_ms);
+        if injected_bug!("segment_deleted_early") {
+            self.unlink(emptied.clone()).await?;
+        }
+        let (done, durable) = oneshot::channel();
+        let (state, generation) = (&self.state, self.generation);
+        {
+            let flushes = state.flush_log.lock();
+            let newer = flushes
+                .remaining()
+                .ok_or_else(|| io_failure(&io::Error::other("too much was written meanwhile")))?;
+            let size = batch.bytes() + plan.merged.iter().map(|key| key.len()).sum::<usize>();
+            let build = move || {
+                for key in plan
+                    .merged
+                    .iter()
+                    .filter(|key| newer.iter().all(|newer| newer.get(key).is_none()))
+                {
+                    batch.delete(Table::State, keys::state(shard, generation, key));
+                }
+                batch
+            };
+            state.store.submit_late(
+                DeferredBatch::new(size, build),
+                Box::new(|result| drop(done.send(result))),
+            );
+        }
+        if bytes > 0 {
+            state.store.hasten();
+        }
+        durable.await.map_err(|_| closed())??;
+        self.retire(emptied);
+        Ok(())
+    }
+
+    /// Completes the ledger's changes, and returns those of the store's own records.
+    fn index_changes(
+        &mut self,
+        plan: &Plan,
+        added: Vec<Descriptor>,
+        bytes: u64,
+        emptied: &[u64],
+        now_ms: u64,
+    ) -> Batch {
+        let (mut batch, of, ledger) = (
+            Batch::new(),
+            (self.state.shard, self.generation),
+            &mut self.ledger,
+        );
+        let mut change =
+            |key: &[u8], value: Option<&[u8]>| put_change(&mut batch, of, SEALED_FORMAT, key, value);
+        let mark = |number: u64| [&PURGE_MARKS[..], &number.to_be_bytes()].concat();
+        plan.replaced
+            .iter()
+            .for_each(|block| change(&index_key(&block.summary.last), None));
+        emptied.iter().for_each(|number| change(&mark(*number), None));
+        for mut block in added {
+            block
+                .superseded
+                .retain(|number| ledger.segments.contains_key(number));
+            ledger.add(&block, bytes);
+            change(&index_key(&block.summary.last), Some(&block.encode()));
+        }
+        for number in &plan.marks {
+            if let Some(segment) = ledger
+                .segments
+                .get_mut(number)
+                .filter(|segment| segment.marked_ms.is_none())
+            {
+                segment.marked_ms = Some(now_ms);
+                change(&mark(*number), Some(&now_ms.to_be_bytes()));
+            }
+        }
+        if !ledger.segments.is_empty() && !std::mem::replace(&mut ledger.has_all_marks, true) {
+            change(&MARKS_COMPLETE, Some(&[]));
+        }
+        batch
+    }
+
+    /// Runs blocking work on the files, outside any read transaction.
+    async fn files(&self, job: FileJob) -> Result<Vec<Descriptor>, ReadError> {
+        self.check_current()?;
+        let store = Arc::clone(&self.state.store);
+        let work = move || job(store.segments().ok_or(io::ErrorKind::Unsupported)?);
+        self.state
+            .spool
+            .run(work)
+            .await
+            .map_err(|error| io_failure(&error))
+    }
+
+    /// Queues the files to which nothing refers.
+    fn find_obsolete(&mut self) {
+        let files = self
+            .state
+            .store
+            .segments()
+            .map(|segments| segments.list(self.state.shard));
+        let unused = files
+            .unwrap_or_default()
+            .into_keys()
+            .filter(|number| !self.ledger.uses(*number));
+        self.retire(unused.collect());
+    }
+
+    fn retire(&mut self, numbers: Vec<u64>) {
+        if let Some(segments) = self.state.store.segments().filter(|_| !numbers.is_empty()) {
+            let epoch = segments.pins().advance();
+            for number in numbers.into_iter().filter(|number| !self.ledger.uses(*number)) {
+                self.obsolete.entry(number).or_insert(epoch);
+            }
+        }
+    }
+
+    /// Step 5. Returns false if a reader has outlasted a whole step, and still keeps a segment.
+    async fn delete_obsolete(&mut self) -> Result<bool, ReadError> {
+        let store = Arc::clone(&self.state.store);
+        let is_released = |epoch| {
+            store
+                .segments()
+                .is_some_and(|segments| segments.pins().is_released(epoch))
+        };
+        let released = self.obsolete.extract_if(.., |_, epoch| is_released(*epoch));
+        let released: Vec<u64> = released.map(|(number, _)| number).collect();
+        if !released.is_empty() {
+            self.unlink(released).await?;
+        }
+        Ok(self.obsolete.is_empty())
+    }
+
+    async fn unlink(&self, numbers: Vec<u64>) -> Result<(), ReadError> {
+        let shard = self.state.shard;
+        let remove = move |segments: &dyn Segments| {
+            numbers
+                .into_iter()
+                .try_for_each(|number| segments.remove(SegmentId { shard, number }))?;
+            Ok(Vec::new())
+        };
+        self.files(Box::new(remove)).await.map(drop)
+    }
+
+    /// Checks the next segment when its turn has come. The first one follows from the clock, so that restarts do not starve the others.
+    async fn scrub(&mut self, interval: Duration, now_ms: u64) -> Result<usize, ReadError> {
+        let (segments, (last, at)) = (&self.ledger.segments, self.scrubbed);
+        if segments.is_empty() || at.elapsed() < interval.div_f64(segments.len() as f64) {
+            return Ok(0);
+        }
+        let period = millis(interval).max(1);
+        let next = match last {
+            Some(last) => segments.range(last + 1..).next(),
+            None => segments
+                .iter()
+                .nth((u128::from(now_ms % period) * segments.len() as u128 / u128::from(period)) as usize),
+        };
+        let Some((&number, segment)) = next.or(segments.first_key_value()) else {
+            return Ok(0);
+        };
+        let (bytes, search) = (segment.live_bytes, self.ledger.search(vec![number]));
+        self.scrubbed = (Some(number), Instant::now());
+        self.read(Box::new(move |state, _| search.run(state, &mut |_, _| {})))
+            .await?;
+        self.state
+            .store
+            .metrics()
+            .sealing
+            .scrubbed_bytes
+            .fetch_add(bytes, Ordering::Relaxed);
+        Ok(bytes as usize)
+    }
+
+    fn publish(&self, options: &SealOptions, now_ms: u64, has_worked: bool) {
+        let (state, segments) = (&self.state, self.ledger.segments.values());
+        let segment_bytes = segments.clone().map(|segment| segment.bytes).sum();
+        let marked_ms = segments
+            .filter_map(|segment| segment.marked_ms)
+            .min()
+            .unwrap_or(now_ms);
+        let total = || state.store.shard_bytes()?.get(&state.shard).copied();
+        let unsealed = self.agenda.has_ranges().then(total).flatten();
+        let status = SealerStatus {
+            segments: self.ledger.segments.len() as u64,
+            segment_bytes,
+            is_busy: has_worked || !self.agenda.is_settled() || !self.obsolete.is_empty(),
+            progress: unsealed.and_then(|total| self.agenda.progress(total.saturating_sub(segment_bytes))),
+            purge_overdue: Duration::from_millis(now_ms.saturating_sub(marked_ms))
+                .saturating_sub(options.purge_after),
+        };
+        state
+            .store
+            .metrics()
+            .sealing
+            .replicas
+            .lock()
+            .insert(state.shard, status);
+    }
+}
+
+type FileJob = Box<dyn FnOnce(&dyn Segments) -> io::Result<Vec<Descriptor>> + Send>;
+
+impl Drop for Sealer {
+    fn drop(&mut self) {
+        let mut flushes = self.state.flush_log.lock();
+        flushes.stop();
+        if !flushes.is_retired {
+            self.state
+                .store
+                .metrics()
+                .sealing
+                .replicas
+                .lock()
+                .remove(&self.state.shard);
+        }
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
