@@ -1,19 +1,24 @@
 //! Online backup: streams a consistent copy of a running node's store, and writes such a stream into a directory that opens as a store.
 //!
-//! The stream is a new LMDB file, followed by the store's format (level, u16) and a CRC-32 of all preceding bytes (u32). The file is
-//! built from the live records alone (a logical backup), so it contains no deleted bytes. It is sent while it is built, so the node
-//! needs neither disk space nor memory for a second copy. The caller provides the transport.
+//! A backup has the live records alone (a logical backup), so it contains no deleted bytes. The caller provides the transport.
+//!
+//! From format 5 on, and for every incremental backup, the stream is a block stream (module `transfer`). Otherwise it is a new LMDB
+//! file, which is sent while it is built, followed by the store's format (level, u16) and a CRC-32 of all preceding bytes (u32).
 //!
 //! [`verify`](mod@verify) checks a backup, and [`rebuild`](crate::node::rebuild) restores a cluster from one. In other crates,
 //! `core/src/node/backup.rs` sends the stream to an operator, `core/backup` stores it in an S3-compatible object store, and
 //! `core/src/node/recover.rs` runs a disaster recovery.
 
+mod assembly;
 pub mod inspect;
 mod live;
 mod members;
 pub mod merge;
+#[doc(hidden)]
+pub mod parts;
 pub mod verify;
 
+use std::cell::Cell;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -27,19 +32,26 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
+use self::assembly::Assembly;
 #[doc(hidden)]
 pub use crate::compat::backup::*;
 use crate::lmdb::pages;
+use crate::lmdb::read_only::ReadOnlyStore;
 use crate::store::dir::{self, OpenError};
+use crate::store::sealed::SEALED_FORMAT;
+use crate::store::segments::SEGMENTS_DIR;
+use crate::store::spool::Spool;
 use crate::store::{Store, on_flushed};
+use crate::transfer::capture::CaptureReader;
+use crate::transfer::{self, KnownBlocks, PartDecoder};
 
 /// The maximum size of a chunk.
-pub const CHUNK_BYTES: usize = 256 * 1024;
+pub const CHUNK_BYTES: usize = transfer::CHUNK_BYTES;
 
 /// The capacity of the channel to the receiver, in chunks: one to send now and one to send next.
 const CHUNKS_AHEAD: usize = 2;
 
-/// The interval of empty chunks while a large store is being measured, so that the receiver does not time out.
+/// The interval of empty chunks while a large store is being measured or captured, so that the receiver does not time out.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
 /// The size of the trailer: format (level) and checksum.
@@ -50,27 +62,39 @@ const UNFINISHED: &str = "a copy of a store that is not finished";
 
 /// The stream of a backup in progress. Dropping it cancels the backup.
 ///
-/// LMDB cannot reuse pages that are freed while the backup runs, so the node's file grows with every write. The caller must therefore
-/// put a timeout on sending each chunk.
+/// While it runs, the node deletes no segment, and below format 5 LMDB reuses no freed page. The caller must therefore put a timeout
+/// on sending each chunk.
 #[derive(Debug)]
 pub struct BackupStream {
     chunks: mpsc::Receiver<io::Result<Bytes>>,
-    /// Starts the copy. The copying thread waits for this message, which names the only shard to copy, or `None` for all.
-    start: Option<oneshot::Sender<Option<ShardId>>>,
+    /// Starts the copy. The copying thread waits for this message.
+    start: Option<oneshot::Sender<Scope>>,
+    scope: Scope,
+}
+
+#[derive(Debug, Default)]
+struct Scope {
+    /// The only shard to copy; `None` for all.
     only: Option<ShardId>,
+    /// The receiver's blocks, if the backup is incremental.
+    known: Option<KnownBlocks>,
 }
 
 impl BackupStream {
     /// Spawns the copying thread, which releases `permit` when it exits.
-    pub(crate) fn begin(store: Arc<dyn Store>, permit: OwnedSemaphorePermit) -> io::Result<Self> {
+    pub(crate) fn begin(
+        store: Arc<dyn Store>,
+        spool: Spool,
+        permit: OwnedSemaphorePermit,
+    ) -> io::Result<Self> {
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (start, started) = oneshot::channel();
         thread::Builder::new()
             .name("throng-copy".to_owned())
             .spawn(move || {
                 flush(&*store);
-                if let Ok(only) = started.blocking_recv()
-                    && let Err(error) = write_backup(&*store, only, &sender)
+                if let Ok(scope) = started.blocking_recv()
+                    && let Err(error) = write_backup(&store, spool, scope, &sender)
                 {
                     // This fails if the receiver is gone, and then there is nobody to report the error to.
                     let _ = sender.blocking_send(Err(error));
@@ -80,24 +104,30 @@ impl BackupStream {
         Ok(Self {
             chunks,
             start: Some(start),
-            only: None,
+            scope: Scope::default(),
         })
     }
 
     /// Restricts the copy to one shard. It has no effect after the first [`next`](Self::next).
     #[must_use]
-    pub fn only(self, shard: ShardId) -> Self {
-        Self {
-            only: Some(shard),
-            ..self
-        }
+    pub fn only(mut self, shard: ShardId) -> Self {
+        self.scope.only = Some(shard);
+        self
+    }
+
+    /// Makes the backup a block stream that omits the contents of these blocks. It has no effect after the first [`next`](Self::next).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn except(mut self, known: KnownBlocks) -> Self {
+        self.scope.known = Some(known);
+        self
     }
 
     /// The next chunk, of 0 to [`CHUNK_BYTES`] bytes; `None` after the last. After an error, the earlier chunks must be discarded.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         if let Some(start) = self.start.take() {
             start
-                .send(self.only)
+                .send(std::mem::take(&mut self.scope))
                 .map_err(|_| io::Error::other("the copying thread has ended"))?;
         }
         self.chunks.recv().await.transpose()
@@ -116,8 +146,39 @@ fn flush(store: &dyn Store) {
     let _ = flushed.recv();
 }
 
-/// Sends the live records of the store, and then the trailer.
 fn write_backup(
+    store: &Arc<dyn Store>,
+    spool: Spool,
+    Scope { only, known }: Scope,
+    sender: &mpsc::Sender<io::Result<Bytes>>,
+) -> io::Result<()> {
+    if known.is_none() && store.level() < SEALED_FORMAT {
+        return write_lmdb_file(&**store, only, sender);
+    }
+    let sent_at = Cell::new(Instant::now());
+    // This runs within the read transaction, so it must not wait for the receiver.
+    let keep_alive = || {
+        if sent_at.get().elapsed() >= KEEPALIVE {
+            sent_at.set(Instant::now());
+            let _ = sender.try_send(Ok(Bytes::new()));
+        }
+        if sender.is_closed() {
+            Err(receiver_gone())
+        } else {
+            Ok(())
+        }
+    };
+    let mut stream = live::capture(store, spool, only, known.unwrap_or_default(), &keep_alive)?;
+    loop {
+        match stream.read(CHUNK_BYTES)? {
+            chunk if chunk.is_empty() => return Ok(()),
+            chunk => send(sender, chunk)?,
+        }
+    }
+}
+
+/// Sends the live records of a store without segments, and then the trailer.
+fn write_lmdb_file(
     store: &dyn Store,
     only: Option<ShardId>,
     sender: &mpsc::Sender<io::Result<Bytes>>,
@@ -128,8 +189,17 @@ fn write_backup(
         crc: crc32fast::Hasher::new(),
         sent_at: Instant::now(),
     };
+    let is_view_checked = Cell::new(false);
     store.export(
-        &|reads, table, visit| live::select(reads, only, table, visit),
+        &|reads, table, visit| {
+            // The view is open by now. If the format has risen since it was read, the view may refer to segments.
+            if !is_view_checked.replace(true) && store.level() >= SEALED_FORMAT {
+                return Err(io::Error::other(
+                    "the cluster version has just been raised: repeat the backup",
+                ));
+            }
+            live::select(reads, only, table, visit)
+        },
         &mut chunker,
     )?;
     if !chunker.chunk.is_empty() {
@@ -178,17 +248,29 @@ impl Write for Chunker<'_> {
 }
 
 fn send(sender: &mpsc::Sender<io::Result<Bytes>>, chunk: Bytes) -> io::Result<()> {
-    sender.blocking_send(Ok(chunk)).map_err(|_| {
-        io::Error::new(
-            io::ErrorKind::BrokenPipe,
-            "the receiver of the backup has gone away",
-        )
-    })
+    sender.blocking_send(Ok(chunk)).map_err(|_| receiver_gone())
 }
 
-/// Reads a finished backup directory as a backup stream: the LMDB file, then the trailer.
+fn receiver_gone() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::BrokenPipe,
+        "the receiver of the backup has gone away",
+    )
+}
+
+/// Reads a finished backup directory as a backup stream.
 #[derive(Debug)]
-pub struct BackupReader {
+pub struct BackupReader(ReaderSource);
+
+#[derive(Debug)]
+enum ReaderSource {
+    Lmdb(LmdbReader),
+    Blocks(CaptureReader),
+}
+
+/// Reads the LMDB file, then the trailer.
+#[derive(Debug)]
+struct LmdbReader {
     data: File,
     crc: crc32fast::Hasher,
     level: ClusterVersion,
@@ -202,24 +284,51 @@ impl BackupReader {
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
         let io_error = |error| OpenError::io(dir, error);
         let level = dir::read_format(dir)?.unwrap_or(ClusterVersion::V1);
+        if level >= SEALED_FORMAT {
+            return Self::open_except(dir, KnownBlocks::default());
+        }
         let data = File::open(dir.join(dir::DATA).join(pages::FILE)).map_err(io_error)?;
         let bytes = data.metadata().map_err(io_error)?.len() + TRAILER as u64;
-        Ok(Self {
+        Ok(Self(ReaderSource::Lmdb(LmdbReader {
             data,
             crc: crc32fast::Hasher::new(),
             level,
             trailer: None,
             bytes,
-        })
+        })))
+    }
+
+    /// Opens a backup of any format as a block stream that omits the contents of the `known` blocks. Blocks.
+    #[doc(hidden)]
+    pub fn open_except(dir: &Path, known: KnownBlocks) -> Result<Self, OpenError> {
+        let store: Arc<dyn Store> = Arc::new(ReadOnlyStore::open(dir)?);
+        // The backup may be on read-only media.
+        let spool = Spool::Dir(std::env::temp_dir().into());
+        let stream = live::capture(&store, spool, None, known, &|| Ok(()));
+        Ok(Self(ReaderSource::Blocks(
+            stream.map_err(|error| OpenError::io(dir, error))?,
+        )))
     }
 
     /// The length of the whole stream.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        match &self.0 {
+            ReaderSource::Lmdb(file) => file.bytes,
+            ReaderSource::Blocks(stream) => stream.bytes(),
+        }
     }
 }
 
 impl Read for BackupReader {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        match &mut self.0 {
+            ReaderSource::Lmdb(file) => file.read(out),
+            ReaderSource::Blocks(stream) => (&stream.read(out.len())?[..]).read(out),
+        }
+    }
+}
+
+impl LmdbReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.trailer.is_none() {
             let read = self.data.read(out)?;
@@ -253,6 +362,9 @@ pub struct BackupDir {
     crc: crc32fast::Hasher,
     /// The last bytes received, withheld from the file because they may be the trailer.
     tail: Vec<u8>,
+    /// Whether the first byte, which identifies the kind of stream, has arrived.
+    has_begun: bool,
+    blocks: Option<Box<(PartDecoder, Assembly)>>,
     _lock: dir::Lock,
 }
 
@@ -275,6 +387,10 @@ impl BackupDir {
             return Err(not_empty());
         }
         dir::write_format(dir, UNFINISHED).map_err(io_error)?;
+        match fs::remove_dir_all(dir.join(SEGMENTS_DIR)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(error)),
+            _ => {}
+        }
         let data = dir.join(dir::DATA);
         // Only the owner may read the data, regardless of the permissions of `dir`.
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&data);
@@ -286,12 +402,25 @@ impl BackupDir {
             data: options.open(data.join(pages::FILE)).map_err(io_error)?,
             crc: crc32fast::Hasher::new(),
             tail: Vec::new(),
+            has_begun: false,
+            blocks: None,
             _lock: lock,
         })
     }
 
     /// Appends the next part of the stream, which may be split at any byte.
     pub fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
+        if !self.has_begun && chunk.first() == transfer::MAGIC.first() {
+            self.blocks = Some(Box::new((PartDecoder::default(), Assembly::new(&self.dir)?)));
+        }
+        self.has_begun |= !chunk.is_empty();
+        if let Some((decoder, assembly)) = self.blocks.as_deref_mut() {
+            let written = decoder
+                .push(chunk)
+                .and_then(|parts| parts.into_iter().try_for_each(|part| assembly.push(part)));
+            // Without the decoder, `finish` fails even if the caller ignores this error.
+            return written.inspect_err(|_| self.blocks = None);
+        }
         self.tail.extend_from_slice(chunk);
         let writable = self.tail.len().saturating_sub(TRAILER);
         self.data.write_all(&self.tail[..writable])?;
@@ -302,6 +431,11 @@ impl BackupDir {
 
     /// Verifies the stream's checksum and durably turns the directory into a store. Returns the store's format.
     pub fn finish(self) -> io::Result<ClusterVersion> {
+        if let Some((decoder, assembly)) = self.blocks.as_deref() {
+            decoder.finish()?;
+            let (level, _) = assembly.finish(&self.data)?;
+            return self.seal(level).map(|()| level);
+        }
         let corrupt = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
         let Ok([a, b, crc @ ..]) = <[u8; TRAILER]>::try_from(&self.tail[..]) else {
             return Err(corrupt("the backup is truncated"));

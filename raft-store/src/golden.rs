@@ -1,5 +1,6 @@
 //! Golden bytes of the Raft records on disk. Existing data directories and running nodes depend on them.
 
+mod stream;
 mod wire;
 
 use std::collections::BTreeSet;

@@ -1,49 +1,39 @@
-//! Raft snapshots: a shard's records as of one applied entry, as a checksummed byte stream.
+//! Raft snapshots: a shard's state as of one applied entry, as a checksummed byte stream.
 //!
-//! The state is on disk anyway, so building a snapshot only waits for a flush. The records are read when a snapshot has to be sent: one
-//! blocking call spools a consistent view into an unlinked temporary file, so no read transaction is held across an await or a network
-//! transfer. The stream carries its own metadata, which may be newer than the snapshot that openraft requested; the receiver uses the
-//! stream's.
+//! The state is on disk anyway, so building a snapshot only waits for a flush. It is read when a snapshot has to be sent: one blocking
+//! call captures a consistent view, so no read transaction is held across an await or a network transfer. The stream carries its own
+//! metadata, which may be newer than the snapshot that openraft requested; the receiver uses the stream's.
 //!
-//! The stream's version is the cluster version (level) of the state, which determines the kinds of records and their encodings.
-//!
-//! ```text
-//! "TRSN" · version u8 · shard u32 · meta length u32 · meta
-//! (key length u32 · value length u32 · key · value)*
-//! u32::MAX · record count u64 · CRC-32 of all preceding bytes u32
-//! ```
+//! From cluster version 5 on the stream consists of compressed blocks (module `transfer`), and below it of plain records.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
+mod records;
+
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use throng_planted::injected_bug;
-use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 
-use crate::log::decode_meta;
-use crate::raft::encoding;
+use self::records::RecordReader;
 use crate::raft::types::{Applied, SnapshotMeta, TypeConfig};
 use crate::state::ShardState;
-use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
-use crate::store::record;
-use crate::store::spool::{Cursor, SpoolFile};
-use crate::store::{Limit, Reads, StoreFailure, Table};
+use crate::store::keys::{self, Meta};
+use crate::store::sealed::{ReadError, SEALED_FORMAT, StateReads, put_change};
+use crate::store::spool::SpoolFile;
+use crate::store::{Batch, Reads, Table};
+use crate::transfer::capture::{self, Capture, CaptureReader};
+use crate::transfer::staging::Staging;
+use crate::transfer::{self, KnownBlocks, Part};
 
 /// The maximum size of a chunk on the network.
-pub const CHUNK_BYTES: usize = 256 * 1024;
+pub const CHUNK_BYTES: usize = transfer::CHUNK_BYTES;
 
-/// The longest value accepted from another node: far above any real record, but a harmless allocation.
-const VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
-const META_BYTES_MAX: usize = 1024 * 1024;
-
-const MAGIC: &[u8; 4] = b"TRSN";
-const END: u32 = u32::MAX;
-const PAGE: Limit = Limit {
-    records: usize::MAX,
-    bytes: 1024 * 1024,
-};
+/// The size of a batch during an install. It is small enough to share a group commit with the batches of other shards.
+const INSTALL_BATCH_BYTES: usize = 1024 * 1024;
 
 /// A snapshot, as openraft passes it.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
@@ -52,12 +42,24 @@ pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 #[derive(Debug)]
 pub struct SnapshotData(Source);
 
+/// The variants are boxed, because openraft preallocates 4,096 commands per shard.
 #[derive(Debug)]
 enum Source {
     /// The durable state of a shard, read only when the snapshot is spooled.
     Live(Arc<ShardState>),
-    /// A verified stream. Boxed, because it would double the size of the 4,096 commands that openraft preallocates per shard.
+    /// A verified stream of records.
     Spooled(Box<SpooledSnapshot>),
+    /// A verified stream of blocks, which are all on this disk.
+    Staged(Arc<Mutex<Staging>>),
+}
+
+/// A snapshot that is being installed.
+pub(crate) struct Install {
+    /// The store format that its records need.
+    pub level: ClusterVersion,
+    pub meta: SnapshotMeta,
+    /// Returns the next records under a generation, or none at the end. Blocks.
+    pub next_batch: Box<dyn FnMut(u32) -> io::Result<Batch> + Send>,
 }
 
 impl SnapshotData {
@@ -69,37 +71,97 @@ impl SnapshotData {
     pub fn spool_steps(&self) -> SnapshotSteps {
         SnapshotSteps(match &self.0 {
             Source::Live(state) => Arc::clone(&state.snapshot_steps),
-            Source::Spooled(_) => Arc::default(),
+            Source::Spooled(_) | Source::Staged(_) => Arc::default(),
         })
     }
 
-    /// Returns the snapshot as a stream, spooling the shard's durable state if necessary.
+    /// Returns the snapshot as a stream, capturing the shard's durable state if necessary.
     pub async fn spool(self) -> io::Result<SpooledSnapshot> {
-        match self.0 {
-            Source::Spooled(spooled) => Ok(*spooled),
-            Source::Live(state) => {
-                let location = state.spool.clone();
-                location.run(move || spool(&state)).await
+        self.spool_except(KnownBlocks::default()).await
+    }
+
+    /// Like [`Self::spool`], for a receiver that has [listed](SnapshotReceiver::list_blocks) these blocks.
+    #[doc(hidden)]
+    pub fn spool_except(self, known: KnownBlocks) -> BoxFuture<'static, io::Result<SpooledSnapshot>> {
+        Box::pin(async move {
+            match self.0 {
+                Source::Spooled(spooled) => Ok(*spooled),
+                Source::Staged(_) => Err(io::Error::other("a received snapshot can only be installed")),
+                Source::Live(state) => state.spool.clone().run(move || spool(&state, known)).await,
             }
+        })
+    }
+
+    /// Prepares the install on a replica.
+    pub(crate) async fn into_install(mut self, state: &Arc<ShardState>) -> io::Result<Install> {
+        if let Source::Live(_) = self.0 {
+            let (mut chunks, mut receiver) = (self.spool().await?.chunks(), SnapshotReceiver::new(state));
+            while let Some(chunk) = chunks.next().await? {
+                receiver.write(chunk).await?;
+            }
+            self = receiver.finish().await?.snapshot;
         }
+        let shard = state.shard;
+        let SpooledSnapshot {
+            level, meta, stream, ..
+        } = match self.0 {
+            Source::Staged(staging) => return staged_install(staging, state),
+            source => Self(source).spool().await?,
+        };
+        let Stream::Records(file) = stream else {
+            return Err(io::Error::other("the snapshot was not received"));
+        };
+        let (mut records, _) = RecordReader::open(&file)?;
+        let next_batch = Box::new(move |generation| {
+            let mut batch = Batch::new();
+            while batch.bytes() < INSTALL_BATCH_BYTES
+                && let Some((key, value)) = records.next()?
+            {
+                put_change(&mut batch, (shard, generation), level, &key, Some(&value));
+            }
+            Ok(batch)
+        });
+        Ok(Install {
+            level,
+            meta,
+            next_batch,
+        })
     }
 }
 
-/// A snapshot in a temporary file, complete and checked.
+fn staged_install(staging: Arc<Mutex<Staging>>, state: &Arc<ShardState>) -> io::Result<Install> {
+    if !staging.lock().belongs_to(state) {
+        return Err(io::Error::other("the snapshot was received by another replica"));
+    }
+    let (level, applied) = staging.lock().finish()?;
+    let mut next = 0;
+    Ok(Install {
+        level,
+        meta: meta_of(applied),
+        next_batch: Box::new(move |generation| {
+            staging
+                .lock()
+                .next_batch(&mut next, generation, INSTALL_BATCH_BYTES)
+        }),
+    })
+}
+
+/// A complete stream, which no longer depends on a read transaction.
 #[derive(Debug)]
 pub struct SpooledSnapshot {
     level: ClusterVersion,
     meta: SnapshotMeta,
-    file: SpoolFile,
+    stream: Stream,
     bytes: u64,
 }
 
-impl SpooledSnapshot {
-    /// The store format that the snapshot's records need.
-    pub(crate) fn level(&self) -> ClusterVersion {
-        self.level
-    }
+#[derive(Debug)]
+enum Stream {
+    Records(SpoolFile),
+    Blocks(Arc<ShardState>, CaptureReader),
+}
 
+impl SpooledSnapshot {
     /// The last log id and the membership of the spooled state.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
@@ -113,50 +175,53 @@ impl SpooledSnapshot {
     /// The stream, from its beginning.
     pub fn chunks(&self) -> SnapshotChunks {
         SnapshotChunks {
-            file: self.file.clone(),
+            source: match &self.stream {
+                Stream::Records(file) => ChunkSource::Records(file.clone()),
+                Stream::Blocks(state, start) => {
+                    ChunkSource::Blocks(Arc::clone(state), Arc::new(Mutex::new(start.clone())))
+                }
+            },
             offset: 0,
             bytes: self.bytes,
         }
-    }
-
-    /// A reader of the stream's records, positioned after the header.
-    pub(crate) fn records(&self) -> io::Result<RecordReader> {
-        let (reader, _) = RecordReader::open(&self.file)?;
-        Ok(reader)
-    }
-
-    /// Runs blocking work that reads the stream.
-    pub(crate) async fn run<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        self.file.run(work).await
     }
 }
 
 /// Chunks of a snapshot's stream, for the network.
 #[derive(Debug)]
 pub struct SnapshotChunks {
-    file: SpoolFile,
+    source: ChunkSource,
     offset: u64,
     bytes: u64,
 }
 
+#[derive(Debug)]
+enum ChunkSource {
+    Records(SpoolFile),
+    Blocks(Arc<ShardState>, Arc<Mutex<CaptureReader>>),
+}
+
 impl SnapshotChunks {
-    /// The next chunk, at most [`CHUNK_BYTES`]; `None` after the last.
+    /// The next chunk, at most [`CHUNK_BYTES`]; `None` after the last. A call that is cancelled may lose a chunk.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let left = usize::try_from(self.bytes - self.offset).unwrap_or(usize::MAX);
         if left == 0 {
             return Ok(None);
         }
-        let file = self.file.clone();
-        let offset = self.offset;
-        let chunk = self
-            .file
-            .run(move || file.read_exact_at(left.min(CHUNK_BYTES), offset))
-            .await?;
+        let (length, offset) = (left.min(CHUNK_BYTES), self.offset);
+        let chunk = match &self.source {
+            ChunkSource::Records(file) => {
+                let owned = file.clone();
+                file.run(move || owned.read_exact_at(length, offset)).await?
+            }
+            ChunkSource::Blocks(state, reader) => {
+                let reader = Arc::clone(reader);
+                let read = state.spool.run(move || reader.lock().read(length)).await;
+                read.map_err(|error| halt_if_corrupt(state, error))?
+            }
+        };
         self.offset += chunk.len() as u64;
-        Ok(Some(chunk))
+        Ok(Some(chunk).filter(|chunk| !chunk.is_empty()))
     }
 }
 
@@ -171,305 +236,198 @@ impl SnapshotSteps {
     }
 }
 
-/// Spools a snapshot stream that arrives from another node.
+/// Receives a snapshot stream from another node.
+///
+/// A stream of blocks pauses the replica's sealer, and makes the replica's next receiver wait, until it is installed or dropped.
 #[derive(Debug)]
 pub struct SnapshotReceiver {
-    shard: ShardId,
-    file: SpoolFile,
-    offset: u64,
-    steps: Arc<AtomicU64>,
+    state: Arc<ShardState>,
+    /// The first bytes, until they show the kind of stream.
+    head: Option<BytesMut>,
+    /// A stream of records, and its length.
+    spooled: Option<(SpoolFile, u64)>,
+    staging: Option<Arc<Mutex<Staging>>>,
 }
 
 impl SnapshotReceiver {
-    pub(crate) fn new(state: &ShardState) -> io::Result<Self> {
-        Ok(Self {
-            shard: state.shard,
-            file: state.spool.create(state.shard)?,
-            offset: 0,
-            steps: Arc::clone(&state.snapshot_steps),
-        })
+    pub(crate) fn new(state: &Arc<ShardState>) -> Self {
+        Self {
+            state: Arc::clone(state),
+            head: Some(BytesMut::new()),
+            spooled: None,
+            staging: None,
+        }
     }
 
     /// The progress of [`Self::finish`] and of the install that follows it.
     pub fn install_steps(&self) -> SnapshotSteps {
-        SnapshotSteps(Arc::clone(&self.steps))
+        SnapshotSteps(Arc::clone(&self.state.snapshot_steps))
     }
 
-    /// Appends the next chunk.
-    pub async fn write(&mut self, chunk: Bytes) -> io::Result<()> {
-        let file = self.file.clone();
-        let offset = self.offset;
-        let len = chunk.len() as u64;
-        self.file.run(move || file.write_all_at(&chunk, offset)).await?;
-        self.offset += len;
-        Ok(())
+    /// The concatenated ids of the next blocks that the replica has, and whether they are the last. The stream may omit these blocks.
+    #[doc(hidden)]
+    pub fn list_blocks(&mut self) -> BoxFuture<'_, io::Result<(Bytes, bool)>> {
+        Box::pin(async move {
+            if self.spooled.is_some() {
+                return Ok((Bytes::new(), true));
+            }
+            let staging = self.staging().await?;
+            let listed = self.state.spool.run(move || staging.lock().list()).await;
+            listed.map_err(|error| halt_if_corrupt(&self.state, error))
+        })
+    }
+
+    async fn staging(&mut self) -> io::Result<Arc<Mutex<Staging>>> {
+        if let Some(staging) = &self.staging {
+            return Ok(Arc::clone(staging));
+        }
+        let staging = Staging::new(Arc::clone(&self.state), self.state.pause_sealer().await?);
+        Ok(Arc::clone(self.staging.insert(Arc::new(Mutex::new(staging)))))
+    }
+
+    /// Appends the next chunk. After an error the receiver must not be finished.
+    pub async fn write(&mut self, mut chunk: Bytes) -> io::Result<()> {
+        if let Some(head) = &mut self.head {
+            head.extend_from_slice(&chunk);
+            if head.len() < transfer::MAGIC.len() {
+                return Ok(());
+            }
+            chunk = self.head.take().unwrap_or_default().freeze();
+            if !chunk.starts_with(transfer::MAGIC) {
+                self.staging = None;
+                self.spooled = Some((self.state.spool.create(self.state.shard)?, 0));
+            }
+        }
+        let work: Box<dyn FnOnce() -> io::Result<()> + Send> = match &mut self.spooled {
+            Some((file, bytes)) => {
+                let (file, offset) = (file.clone(), *bytes);
+                *bytes += chunk.len() as u64;
+                Box::new(move || file.write_all_at(&chunk, offset))
+            }
+            None => {
+                let staging = self.staging().await?;
+                Box::new(move || staging.lock().push(&chunk))
+            }
+        };
+        self.state.spool.run(work).await
+    }
+
+    /// Abandons the stream, and keeps all of its blocks that have arrived for the next one.
+    #[doc(hidden)]
+    pub fn suspend(self) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            let Some(staging) = self.staging else {
+                return Ok(());
+            };
+            let work: Box<dyn FnOnce() -> io::Result<()> + Send> =
+                Box::new(move || staging.lock().write_segment());
+            self.state.spool.run(work).await
+        })
     }
 
     /// Verifies that the stream is complete, belongs to this shard and has the right checksum.
     pub async fn finish(self) -> io::Result<Snapshot> {
-        let shard = self.shard;
-        let file = self.file.clone();
-        let bytes = self.offset;
-        let steps = Arc::clone(&self.steps);
-        let check = move || {
-            let (mut records, head) = RecordReader::open(&file)?;
-            if head.shard != shard {
-                return Err(invalid(format!("it is of shard {}", head.shard)));
+        let (meta, source) = match (self.spooled, self.staging) {
+            (Some((file, bytes)), _) => {
+                let (state, owned) = (Arc::clone(&self.state), file.clone());
+                let (level, meta) = file.run(move || records::verify(&state, &owned)).await?;
+                let stream = Stream::Records(file);
+                (
+                    meta.clone(),
+                    Source::Spooled(Box::new(SpooledSnapshot {
+                        level,
+                        meta,
+                        stream,
+                        bytes,
+                    })),
+                )
             }
-            let level = head.level;
-            let meta = head.meta;
-            while records.next()?.is_some() {
-                steps.fetch_add(1, Ordering::Relaxed);
+            (None, Some(staging)) => {
+                let (_, applied) = staging.lock().finish()?;
+                (meta_of(applied), Source::Staged(staging))
             }
-            records.expect_end()?;
-            Ok(Snapshot {
-                meta: meta.clone(),
-                snapshot: SnapshotData(Source::Spooled(Box::new(SpooledSnapshot {
-                    level,
-                    meta,
-                    file,
-                    bytes,
-                }))),
-            })
+            (None, None) => return Err(transfer::invalid("it is truncated")),
         };
-        self.file.run(check).await
+        let snapshot = SnapshotData(source);
+        Ok(Snapshot { meta, snapshot })
     }
 }
 
-/// The header of a stream.
-#[derive(Debug)]
-struct StreamHeader {
-    level: ClusterVersion,
-    shard: ShardId,
-    meta: SnapshotMeta,
-}
-
-/// Reads the records of a stream, and verifies its checksum at the end.
-#[derive(Debug)]
-pub(crate) struct RecordReader {
-    reader: BufReader<Cursor>,
-    crc: crc32fast::Hasher,
-    records: u64,
-    ended: bool,
-}
-
-impl RecordReader {
-    fn open(file: &SpoolFile) -> io::Result<(Self, StreamHeader)> {
-        let mut reader = Self {
-            reader: BufReader::with_capacity(64 * 1024, file.cursor()),
-            crc: crc32fast::Hasher::new(),
-            records: 0,
-            ended: false,
-        };
-        let prefix = reader.take(5)?;
-        if prefix[..4] != MAGIC[..] {
-            return Err(invalid("wrong magic number".to_owned()));
-        }
-        let version = prefix[4];
-        let level = ClusterVersion::new(version.into()).ok_or_else(|| {
-            invalid(format!(
-                "its version is {version}, which this build does not know"
-            ))
-        })?;
-        let shard = ShardId(reader.read_u32()?);
-        let len = bounded(reader.read_u32()?, META_BYTES_MAX)?;
-        let meta = reader.take(len)?;
-        let meta = encoding::decode(&meta).map_err(|error| invalid(error.0))?;
-        Ok((reader, StreamHeader { level, shard, meta }))
-    }
-
-    /// The next record; `None` at the end of the stream, once the checksum and the record count are verified.
-    pub fn next(&mut self) -> io::Result<Option<(Bytes, Bytes)>> {
-        if self.ended {
-            return Ok(None);
-        }
-        let key = self.read_u32()?;
-        if key == END {
-            let records = self.take(8)?;
-            let crc = self.crc.clone().finalize();
-            let mut written = [0; 4];
-            self.reader.read_exact(&mut written)?;
-            if u32::from_be_bytes(written) != crc || records[..] != self.records.to_be_bytes() {
-                return Err(invalid("its checksum does not match".to_owned()));
-            }
-            self.ended = true;
-            return Ok(None);
-        }
-        let key = bounded(key, STATE_KEY_BYTES_MAX)?;
-        let value = bounded(self.read_u32()?, VALUE_BYTES_MAX)?;
-        self.records += 1;
-        Ok(Some((self.take(key)?, self.take(value)?)))
-    }
-
-    fn expect_end(&mut self) -> io::Result<()> {
-        match self.reader.read(&mut [0])? {
-            0 => Ok(()),
-            _ => Err(invalid("it has trailing bytes".to_owned())),
-        }
-    }
-
-    fn take(&mut self, len: usize) -> io::Result<Bytes> {
-        let mut bytes = BytesMut::zeroed(len);
-        self.reader.read_exact(&mut bytes)?;
-        self.crc.update(&bytes);
-        Ok(bytes.freeze())
-    }
-
-    fn read_u32(&mut self) -> io::Result<u32> {
-        let bytes = self.take(4)?;
-        Ok(u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
+pub(crate) fn meta_of(applied: Applied) -> SnapshotMeta {
+    SnapshotMeta {
+        last_log_id: applied.log_id,
+        last_membership: applied.membership,
     }
 }
 
-fn bounded(len: u32, max: usize) -> io::Result<usize> {
-    let len = usize::try_from(len).unwrap_or(usize::MAX);
-    if len > max {
-        return Err(invalid(format!(
-            "a field has {len} bytes, at most {max} are allowed"
-        )));
-    }
-    Ok(len)
-}
-
-fn invalid(reason: String) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("a snapshot is damaged: {reason}"),
-    )
-}
-
-/// Writes the durable state of a shard into a spooled file.
-fn spool(state: &ShardState) -> io::Result<SpooledSnapshot> {
+/// Captures the durable state of a shard.
+fn spool(state: &Arc<ShardState>, known: KnownBlocks) -> io::Result<SpooledSnapshot> {
     state.health.check_io()?;
-    let file = state.spool.create(state.shard)?;
-    let mut writer = StreamWriter {
-        writer: BufWriter::with_capacity(CHUNK_BYTES, file.cursor()),
-        crc: crc32fast::Hasher::new(),
-        bytes: 0,
-    };
-    let mut written: io::Result<(ClusterVersion, SnapshotMeta)> = Err(invalid("nothing was read".to_owned()));
-    state.store.read(&mut |reads| {
-        // Errors of the spool file are returned through `written`, because they must not fail the store.
-        written = write_state(state, reads, &mut writer)?;
+    let mut blocks = Some(Capture::new(Arc::clone(&state.store), state.spool.clone(), known));
+    let mut spooled = None;
+    let read = capture::read(&*state.store, &mut |reads| {
+        spooled = blocks
+            .take()
+            .map(|blocks| spool_view(state, reads, blocks))
+            .transpose()?;
         Ok(())
-    })?;
-    let (level, meta) = written?;
-    let bytes = writer.bytes;
-    writer.writer.flush()?;
+    });
+    read.map_err(|error| halt_if_corrupt(state, error))?;
+    spooled.ok_or_else(|| io::Error::other("nothing was read"))
+}
+
+fn spool_view(
+    state: &Arc<ShardState>,
+    reads: &dyn Reads,
+    mut blocks: Capture,
+) -> io::Result<SpooledSnapshot> {
+    let shard = state.shard;
+    let key = keys::meta(shard, Meta::Applied);
+    let stored = Vec::from_iter(reads.get(Table::Meta, &key)?.map(|record| (key, record)));
+    let applied = transfer::applied(shard, &stored)?;
+    let records = StateReads::new(reads, shard, applied.generation);
+    let meta = meta_of(applied);
+    // The cluster version is read after the view was opened and never decreases, so it is at least that of the records.
+    let level = state.level()?;
+    let (stream, bytes) = if level < SEALED_FORMAT {
+        let (file, bytes) = records::write(state, &records, level, &meta)?;
+        (Stream::Records(file), bytes)
+    } else {
+        blocks.push(&Part::Begin { level })?;
+        blocks.push(&Part::Shard {
+            shard,
+            meta: stored,
+            log: Vec::new(),
+        })?;
+        blocks.push_state(shard, &records, is_omitted, &|| {
+            state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
+            Ok(())
+        })?;
+        let reader = blocks.finish()?;
+        let bytes = reader.bytes();
+        (Stream::Blocks(Arc::clone(state), reader), bytes)
+    };
     Ok(SpooledSnapshot {
         level,
         meta,
-        file,
+        stream,
         bytes,
     })
 }
 
-type SpoolResult<T> = Result<io::Result<T>, StoreFailure>;
-
-fn write_state(
-    state: &ShardState,
-    reads: &dyn Reads,
-    writer: &mut StreamWriter,
-) -> SpoolResult<(ClusterVersion, SnapshotMeta)> {
-    let key = keys::meta(state.shard, Meta::Applied);
-    let applied = match reads.get(Table::Meta, &key)? {
-        Some(record) => match open(state, Table::Meta, &key, &record).and_then(decode_meta) {
-            Ok(applied) => applied,
-            Err(error) => return Ok(Err(error)),
-        },
-        None => Applied::default(),
-    };
-    let meta = SnapshotMeta {
-        last_log_id: applied.log_id,
-        last_membership: applied.membership,
-    };
-    // The cluster version is read after the view was opened and never decreases, so it is at least that of the records.
-    let level = match state
-        .level()
-        .and_then(|level| writer.write_header(level, state.shard, &meta).map(|()| level))
-    {
-        Ok(level) => level,
-        Err(error) => return Ok(Err(error)),
-    };
-    let mut from = keys::generation(state.shard, applied.generation);
-    let end = keys::generation_end(state.shard, applied.generation);
-    let mut count = 0_u64;
-    loop {
-        let page = reads.scan(Table::State, &from, &end, PAGE)?;
-        state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
-        let Some((last, _)) = page.last() else {
-            return Ok(writer.write_trailer(count).map(|()| (level, meta)));
-        };
-        from = keys::successor(last);
-        for (key, record) in &page {
-            // Injected bugs that omit the idempotency records or the fences, identified by their key tags.
-            let omitted = match keys::state_inner(key).first() {
-                Some(0x43) => injected_bug!("snapshot_without_dedupe"),
-                Some(0x44..=0x46) => injected_bug!("snapshot_without_fences"),
-                _ => false,
-            };
-            if omitted {
-                continue;
-            }
-            let put = open(state, Table::State, key, record)
-                .and_then(|value| writer.record(&keys::state_inner(key), &value));
-            if let Err(error) = put {
-                return Ok(Err(error));
-            }
-            count += 1;
-        }
+/// Injected bugs that omit the idempotency records or the fences, identified by their key tags.
+fn is_omitted(key: &[u8]) -> bool {
+    match key.first() {
+        Some(0x43) => injected_bug!("snapshot_without_dedupe"),
+        Some(0x44..=0x46) => injected_bug!("snapshot_without_fences"),
+        _ => false,
     }
 }
 
-fn open(state: &ShardState, table: Table, key: &[u8], record: &Bytes) -> io::Result<Bytes> {
-    record::open(table, key, record).map_err(|error| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            state.health.corrupt_record(&*state.store, &error),
-        )
-    })
-}
-
-/// Writes a stream and its checksum.
-struct StreamWriter {
-    writer: BufWriter<Cursor>,
-    crc: crc32fast::Hasher,
-    bytes: u64,
-}
-
-impl StreamWriter {
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.crc.update(bytes);
-        self.bytes += bytes.len() as u64;
-        self.writer.write_all(bytes)
+/// Stops the replica if the error is a corrupt record or block of its own.
+fn halt_if_corrupt(state: &ShardState, error: io::Error) -> io::Error {
+    if let Some(ReadError::Record(corrupt)) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        state.health.corrupt_record(&*state.store, corrupt);
     }
-
-    fn write_header(&mut self, level: ClusterVersion, shard: ShardId, meta: &SnapshotMeta) -> io::Result<()> {
-        let meta = encoding::encode(meta);
-        self.put(MAGIC)?;
-        let version = u8::try_from(level.number()).map_err(io::Error::other)?;
-        self.put(&[version])?;
-        self.put(&shard.0.to_be_bytes())?;
-        self.put(&length(&meta).to_be_bytes())?;
-        self.put(&meta)
-    }
-
-    fn record(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        self.put(&length(key).to_be_bytes())?;
-        self.put(&length(value).to_be_bytes())?;
-        self.put(key)?;
-        self.put(value)
-    }
-
-    fn write_trailer(&mut self, records: u64) -> io::Result<()> {
-        self.put(&END.to_be_bytes())?;
-        self.put(&records.to_be_bytes())?;
-        let crc = self.crc.clone().finalize();
-        self.put(&crc.to_be_bytes())
-    }
-}
-
-/// A length field of the stream. LMDB's values are below 4 GiB.
-fn length(bytes: &[u8]) -> u32 {
-    u32::try_from(bytes.len()).unwrap_or(u32::MAX)
+    error
 }

@@ -2,6 +2,7 @@
 
 use throng_protocol::cluster::{self, BackupEvent, ShardBackupRequest};
 use throng_protocol::ids::ShardId;
+use throng_raft_store::transfer::KnownBlocks;
 use throng_raft_store::{NodeStore, rebuild};
 use throng_transport::cluster::{LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::timeout;
@@ -21,7 +22,11 @@ pub(crate) async fn serve_shard(
     };
     let store = ctx.cluster.shards.store();
     let sent = match cluster::decode_at(&frame, version).map_err(|error| error.to_string())? {
-        ShardBackupRequest::Copy(shard) => serve(store, Some(shard), version, writer).await,
+        ShardBackupRequest::Copy(shard) => serve(store, Some(shard), None, version, writer).await,
+        ShardBackupRequest::CopyExcept(only) => {
+            let known = known_blocks(&mut reader).await?;
+            serve(store, only, Some(known), version, writer).await
+        }
         ShardBackupRequest::HoldErasures => {
             let _hold = ctx.backups.token();
             let sent = writer
@@ -42,14 +47,28 @@ pub(crate) async fn serve_shard(
     sent.map_err(|error| error.to_string())
 }
 
-/// Streams the whole store or `only` one shard, or the reason why that failed, on a connection of wire `version`.
+/// Reads frames of block ids, up to an empty one.
+async fn known_blocks(reader: &mut LaneReader) -> Result<KnownBlocks, String> {
+    let mut known = KnownBlocks::default();
+    loop {
+        match timeout(BACKUP_CHUNK_TIMEOUT, reader.next()).await {
+            Ok(Ok(Some(ids))) if ids.is_empty() => return Ok(known),
+            Ok(Ok(Some(ids))) => known.extend(&ids).map_err(|error| error.to_string())?,
+            _ => return Err("the list of known blocks did not end".to_owned()),
+        }
+    }
+}
+
+/// Streams the whole store or `only` one shard, or the reason why that failed, on a connection of wire `version`. With `known` blocks,
+/// the backup is incremental.
 pub(crate) async fn serve(
     store: &NodeStore,
     only: Option<ShardId>,
+    known: Option<KnownBlocks>,
     version: u16,
     mut writer: LaneWriter,
 ) -> Result<(), LaneWriteError> {
-    let last = match send(store, only, version, &mut writer).await {
+    let last = match send(store, only, known, version, &mut writer).await {
         Ok(()) => BackupEvent::Done,
         Err(reason) => {
             tracing::warn!(reason, "backup aborted");
@@ -64,6 +83,7 @@ pub(crate) async fn serve(
 async fn send(
     store: &NodeStore,
     only: Option<ShardId>,
+    known: Option<KnownBlocks>,
     version: u16,
     writer: &mut LaneWriter,
 ) -> Result<(), String> {
@@ -78,6 +98,9 @@ async fn send(
     let mut copy = store.backup().map_err(text)?;
     if let Some(shard) = only {
         copy = copy.only(shard);
+    }
+    if let Some(known) = known {
+        copy = copy.except(known);
     }
     tracing::info!(
         shard = only.map(|shard| shard.0),

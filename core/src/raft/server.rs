@@ -225,6 +225,11 @@ impl Group {
                     .begin(from, version, &self.reader, leadership, is_sender_alive)
                     .await
             }
+            RaftBody::SnapshotBlocks => {
+                snapshots
+                    .forward(self.handle.shard(), from, TransferPart::Blocks)
+                    .await
+            }
             RaftBody::SnapshotChunk { offset, bytes } => {
                 let chunk = TransferPart::Chunk { offset, bytes };
                 snapshots.forward(self.handle.shard(), from, chunk).await

@@ -44,6 +44,7 @@ struct CurrentTransfer {
 
 /// A request that belongs to a transfer.
 pub(super) enum TransferPart {
+    Blocks,
     Chunk { offset: u64, bytes: Bytes },
     End { raft: Raft, vote: Vote },
 }
@@ -199,9 +200,29 @@ struct Transfer {
 impl Transfer {
     async fn run(
         mut self,
-        mut parts: mpsc::Receiver<(TransferPart, Responder)>,
+        parts: mpsc::Receiver<(TransferPart, Responder)>,
         may_be_spooling: impl Fn() -> bool + Send,
     ) -> Result<(), String> {
+        match self.receive(parts, may_be_spooling).await {
+            Ok((raft, vote, responder)) => {
+                let installed = self.install(raft, vote).await;
+                let _ = responder.send(installed.clone());
+                installed.map(drop)
+            }
+            Err(reason) => {
+                // If this fails, the next transfer only sends more.
+                let _ = timeout(SNAPSHOT_STALL_TIMEOUT, self.file.suspend()).await;
+                Err(reason)
+            }
+        }
+    }
+
+    /// Handles the requests up to the one that ends the transfer, and returns that.
+    async fn receive(
+        &mut self,
+        mut parts: mpsc::Receiver<(TransferPart, Responder)>,
+        may_be_spooling: impl Fn() -> bool + Send,
+    ) -> Result<(Raft, Vote, Responder), String> {
         loop {
             let from = self.from;
             let term = self.term;
@@ -220,15 +241,16 @@ impl Transfer {
             }
             let next = next.map_err(|_| "its sender stalled")?;
             match next.ok_or("it was superseded, or its replica stopped")? {
+                (TransferPart::Blocks, responder) => {
+                    let page = timeout(SNAPSHOT_STALL_TIMEOUT, self.file.list_blocks()).await;
+                    let page = page.map_err(|_| "this node's disk stalled")?;
+                    let (ids, is_last) = page.map_err(|error| error.to_string())?;
+                    let _ = responder.send(Ok(RaftResponse::SnapshotBlocks { ids, is_last }));
+                }
                 (TransferPart::Chunk { offset, bytes }, responder) => {
                     self.on_chunk(offset, bytes, responder).await?
                 }
-                (TransferPart::End { raft, vote }, responder) => {
-                    drop(parts);
-                    let installed = self.install(raft, vote).await;
-                    let _ = responder.send(installed.clone());
-                    return installed.map(drop);
-                }
+                (TransferPart::End { raft, vote }, responder) => return Ok((raft, vote, responder)),
             }
         }
     }

@@ -1,7 +1,9 @@
-//! The sending side of a snapshot transfer: begin, a sliding window of chunks, end.
+//! The sending side of a snapshot transfer: begin, list the receiver's blocks, a sliding window of chunks, end.
 //!
 //! An empty chunk is a keepalive. Peers from wire version 11 on read its offset as the size of the snapshot, reorder chunks, and detect
 //! a stalled install themselves. Older ones get one chunk at a time, because a lane runs its requests concurrently.
+//!
+//! The sender keeps nothing between attempts. A transfer resumes because the receiver keeps the blocks that have arrived.
 
 use std::io;
 use std::pin::pin;
@@ -13,17 +15,19 @@ use futures_util::future::FusedFuture as _;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use throng_protocol::ids::ShardId;
+use throng_raft_store::transfer::KnownBlocks;
 use throng_raft_store::types::{Snapshot, Vote};
 use throng_raft_store::wire::{RaftBody, RaftRequest, RaftResponse};
 use throng_raft_store::{Member, SpooledSnapshot};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::lanes::SNAPSHOT_LANE;
 use super::log_hold::LogHolds;
 use super::transport::Transport;
 use crate::limits::{
-    SNAPSHOT_CHUNKS_IN_FLIGHT, SNAPSHOT_KEEPALIVE, SNAPSHOT_LEGACY_INSTALL_TIMEOUT, SNAPSHOT_PIPELINE_SINCE,
-    SNAPSHOT_STALL_TIMEOUT,
+    SNAPSHOT_BLOCKS_SINCE, SNAPSHOT_CHUNKS_IN_FLIGHT, SNAPSHOT_KEEPALIVE, SNAPSHOT_LEGACY_INSTALL_TIMEOUT,
+    SNAPSHOT_PIPELINE_SINCE, SNAPSHOT_STALL_TIMEOUT,
 };
 
 /// The deadline of calls that are ended by stall detection instead.
@@ -58,9 +62,14 @@ impl<T: Transport> SnapshotSender<T> {
         // openraft resumes replication at this index, even if the spooled state is newer.
         let floor = snapshot.meta.last_log_id.map_or(0, |last| last.index);
         let steps = snapshot.snapshot.spool_steps();
-        let mut spooling = pin!(snapshot.snapshot.spool().fuse());
+        let (start, known) = oneshot::channel();
+        let spooling = async {
+            let known = known.await.map_err(io::Error::other)?;
+            snapshot.snapshot.spool_except(known).await
+        };
+        let mut spooling = pin!(spooling.fuse());
         let sent = self
-            .attempt(vote, floor, &mut spooling, move || steps.count())
+            .attempt(vote, floor, start, &mut spooling, move || steps.count())
             .await;
         if sent.as_ref().is_err_and(|reason| reason == DISK_STALLED) && !spooling.is_terminated() {
             // The log is released by now. Each retry before the disk responds would block another thread.
@@ -69,11 +78,12 @@ impl<T: Transport> SnapshotSender<T> {
         sent
     }
 
-    /// `spooling` writes the state to a temporary file, and `steps` advances meanwhile.
+    /// `spooling` captures the state, once `start` has passed it the receiver's blocks. `steps` advances meanwhile.
     async fn attempt(
         &mut self,
         vote: Vote,
         floor: u64,
+        start: oneshot::Sender<KnownBlocks>,
         spooling: impl Future<Output = io::Result<SpooledSnapshot>>,
         steps: impl Fn() -> u64,
     ) -> Result<Vote, String> {
@@ -94,7 +104,7 @@ impl<T: Transport> SnapshotSender<T> {
         let hold = early.or_else(|| self.holds.acquire(member, floor));
         let hold = hold.ok_or("the entries after the snapshot were purged")?;
         hold.on_accepted();
-        let transfer = self.transfer(vote, self.with_keepalives(spooling, steps));
+        let transfer = self.transfer(vote, start, self.with_keepalives(spooling, steps));
         let vote = tokio::select! {
             biased;
             () = hold.exceeded.cancelled() => Err("the log hold exceeded its bound".to_owned()),
@@ -112,11 +122,14 @@ impl<T: Transport> SnapshotSender<T> {
     async fn transfer(
         &self,
         vote: Vote,
+        start: oneshot::Sender<KnownBlocks>,
         spooling: impl Future<Output = Result<SpooledSnapshot, String>>,
     ) -> Result<Vote, String> {
         let version = self.transport.wire_version(self.target.node, SNAPSHOT_LANE);
         let version = timeout(SNAPSHOT_STALL_TIMEOUT, version).await.ok().flatten();
-        let is_pipelined = version.ok_or("the connection was lost")? >= SNAPSHOT_PIPELINE_SINCE;
+        let version = version.ok_or("the connection was lost")?;
+        let is_pipelined = version >= SNAPSHOT_PIPELINE_SINCE;
+        let _ = start.send(self.known_blocks(version).await?);
         let spooled = spooling.await?;
         let end = RaftBody::SnapshotEnd { vote };
         let reply = if is_pipelined {
@@ -136,6 +149,25 @@ impl<T: Transport> SnapshotSender<T> {
             RaftResponse::SnapshotInstalled { vote } => Ok(vote),
             other => Err(reason(other)),
         }
+    }
+
+    /// The blocks that the receiver has, from its own state and from interrupted transfers.
+    async fn known_blocks(&self, version: u16) -> Result<KnownBlocks, String> {
+        let mut known = KnownBlocks::default();
+        let mut is_complete = version < SNAPSHOT_BLOCKS_SINCE;
+        while !is_complete {
+            match self
+                .call(RaftBody::SnapshotBlocks, SNAPSHOT_STALL_TIMEOUT)
+                .await?
+            {
+                RaftResponse::SnapshotBlocks { ids, is_last } => {
+                    known.extend(&ids).map_err(|error| error.to_string())?;
+                    is_complete = is_last || known.is_full();
+                }
+                other => return Err(reason(other)),
+            }
+        }
+        Ok(known)
     }
 
     /// Awaits the spooling of the state, and keeps the receiver's slot for as long as `steps` advances.
@@ -336,6 +368,7 @@ mod tests {
         let attempt = sender.attempt(
             Vote::new_committed(1, 1),
             0,
+            oneshot::channel().0,
             std::future::pending(),
             hangs_after_30_s,
         );

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rand::rngs::StdRng;
+use rand::{RngCore as _, SeedableRng as _};
 use throng_core::{CoreNode, CoreParts, CoreSettings, Progress, SystemClock};
 use throng_protocol::cluster::{
     ChannelInfo, ErasureNotice, ErasurePhase, ErasureRequest, Grant, PeerId, SnapshotProgress,
@@ -16,7 +18,8 @@ use tokio::time::{Instant, interval};
 
 use crate::erasure::erase;
 use crate::support::{
-    TIMEOUT, TestCluster, TestPeer, app, counted, metric, moment, rebind, until, until_async, user,
+    TIMEOUT, TestCluster, TestPeer, app, append, counted, edit_append, metric, moment, rebind, until,
+    until_async, user,
 };
 
 const LEADER: usize = 0;
@@ -72,12 +75,13 @@ impl Town {
     }
 
     async fn fill(&self, first_id: u64, megabytes: u64) {
-        let body = "x".repeat(100_000);
         for id in first_id..first_id + megabytes * 10 {
-            self.edge
-                .append(&self.hall, &self.grant, id, &body)
-                .await
-                .unwrap();
+            // Random bytes, so that a snapshot is as large as they are.
+            let mut body = vec![0; 100_000];
+            StdRng::seed_from_u64(id).fill_bytes(&mut body);
+            let request = append(&self.hall, &self.grant, id, "");
+            let request = edit_append(request, |append| append.body = body.into());
+            self.edge.ask(&request).await.unwrap();
         }
     }
 
@@ -230,7 +234,7 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_refill_starts_over_after_its_sender_is_killed() {
+async fn a_refill_resumes_after_its_sender_is_killed() {
     let mut town = Town::start(2, |settings| {
         settings.storage.log_max_age_seconds = 1;
         settings.storage.snapshot_bytes_per_second = 256 * 1024;
@@ -241,15 +245,18 @@ async fn a_refill_starts_over_after_its_sender_is_killed() {
     town.purged(1, applied).await;
     town.empty().await;
     let sender = town.cluster.configs[LEADER].id;
-    town.transfer(|transfer| transfer.from == sender && transfer.received_bytes > 0)
-        .await;
+    let first = town.transfer(|transfer| transfer.from == sender && transfer.received_bytes > 500_000);
+    let whole = first.await.total_bytes;
     town.cluster.kill(LEADER).await;
 
-    town.throttle(1 << 30);
     town.cluster.closed_store(LEADER).await;
     assert_eq!(town.progress(EMPTIED).installed, 0, "a partial snapshot");
     // The emptied replica has no vote yet, so the shard needs the sender for a quorum.
     start_node(&mut town.cluster, LEADER, &town.settings).await;
+    let rest = whole.unwrap() - 250_000;
+    town.transfer(|transfer| transfer.total_bytes.is_some_and(|total| total < rest))
+        .await;
+    town.throttle(1 << 30);
     until("a snapshot is installed", || {
         town.progress(EMPTIED).installed >= applied
     })
@@ -299,8 +306,8 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
     town.edge.append(&inn, &grant, 1, "secret").await.unwrap();
     town.purged(LEADER, town.applied()).await;
     town.empty().await;
-    town.transfer(|transfer| transfer.total_bytes > Some(5_000_000))
-        .await;
+    let first = town.transfer(|transfer| transfer.total_bytes > Some(5_000_000));
+    let whole = first.await.total_bytes;
 
     // The transfer must outlast the next steps. At the lowest rate it would take 80 s.
     town.throttle(64 * 1024);
@@ -332,7 +339,7 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
     assert_eq!(scrubbed_notices(&admin).await, 2, "one for each scan");
 
     // The sender loses its leadership: its hold ends, and the next leader gets the slot.
-    town.transfer(|transfer| transfer.total_bytes > Some(7_000_000))
+    town.transfer(|transfer| transfer.total_bytes.is_some() && transfer.total_bytes != whole)
         .await;
     town.cluster.lead(1, shard).await;
     let next = town.cluster.configs[1].id;

@@ -4,18 +4,82 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use throng_protocol::ids::ShardId;
 
-use super::inspect;
+use super::{CHUNK_BYTES, inspect};
 use crate::raft::encoding;
 use crate::raft::types::{Applied, LogId};
 use crate::store::export::{self, FIRST_KEY, KEY_UPPER_BOUND, Visit};
 use crate::store::keys::{self, Meta};
-use crate::store::{Reads, Table, record};
+use crate::store::sealed::StateReads;
+use crate::store::spool::Spool;
+use crate::store::{Reads, Records, Store, Table, record};
+use crate::transfer::capture::{self, Capture, CaptureReader, Progress};
+use crate::transfer::{self, KnownBlocks, Part};
 
-/// The [`Selection`](export::Selection) of a backup, of all shards or `only` one.
+/// Captures the block stream of a backup, of all shards or `only` one.
+pub(super) fn capture(
+    store: &Arc<dyn Store>,
+    spool: Spool,
+    only: Option<ShardId>,
+    known: KnownBlocks,
+    progress: Progress<'_>,
+) -> io::Result<CaptureReader> {
+    let mut stream = Capture::new(Arc::clone(store), spool, known);
+    capture::read(&**store, &mut |reads| {
+        // The store raises its format before it writes a record that needs it, so the format covers the view.
+        stream.push(&Part::Begin { level: store.level() })?;
+        let shards = match only {
+            Some(shard) => vec![shard],
+            None => inspect::shards(reads).map_err(io::Error::other)?,
+        };
+        shards.into_iter().try_for_each(|shard| {
+            let select = |table, visit: &mut Visit<'_>| select(reads, Some(shard), table, visit);
+            let generation = shard_parts(shard, &select, &mut |part| {
+                stream.push(&part).and_then(|()| progress())
+            })?;
+            stream.push_state(
+                shard,
+                &StateReads::new(reads, shard, generation),
+                |_| false,
+                progress,
+            )
+        })
+    })?;
+    stream.finish()
+}
+
+/// Passes the selected metadata and log of a shard on as parts. Returns the generation of its state.
+pub(super) fn shard_parts(
+    shard: ShardId,
+    select: &dyn Fn(Table, &mut Visit<'_>) -> io::Result<()>,
+    push: &mut dyn FnMut(Part) -> io::Result<()>,
+) -> io::Result<u32> {
+    let copy = |key: &[u8], value: &[u8]| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+    let (mut meta, mut log, mut bytes) = (Records::new(), Records::new(), 0);
+    select(Table::Meta, &mut |key, value| {
+        meta.push(copy(key, value));
+        Ok(())
+    })?;
+    let generation = transfer::applied(shard, &meta)?.generation;
+    select(Table::Log, &mut |key, value| {
+        if bytes >= CHUNK_BYTES {
+            bytes = 0;
+            let (meta, log) = (std::mem::take(&mut meta), std::mem::take(&mut log));
+            push(Part::Shard { shard, meta, log })?;
+        }
+        bytes += key.len() + value.len();
+        log.push(copy(key, value));
+        Ok(())
+    })?;
+    push(Part::Shard { shard, meta, log }).map(|()| generation)
+}
+
+/// The [`Selection`](export::Selection) of a backup, of all shards or `only` one. That of the state table is complete only in a store
+/// whose format has no segments.
 pub(super) fn select(
     reads: &dyn Reads,
     only: Option<ShardId>,

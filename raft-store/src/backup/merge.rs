@@ -13,6 +13,7 @@ use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::META_SHARD;
 use throng_state::record::{ErasureJobRecord, ErasureRecord, Record};
 
+use super::assembly::Assembly;
 use super::inspect::{self, InspectError, LogPosition};
 use super::{BackupDir, CHUNK_BYTES, live};
 use crate::lmdb::export;
@@ -21,7 +22,10 @@ use crate::raft::types::Applied;
 use crate::store::export::{Visit, range};
 use crate::store::image::Image;
 use crate::store::keys::{self, Meta};
+use crate::store::sealed::{SEALED_FORMAT, StateReads};
 use crate::store::{Batch, Limit, Reads, Store as _, Table, record};
+use crate::transfer::Part;
+use crate::transfer::capture::{Piece, for_each_piece};
 
 /// The replicas that a merged backup will have. The stores are only read, and must not change meanwhile.
 #[derive(Debug, Default)]
@@ -75,6 +79,11 @@ impl Merge {
         Ok(taken)
     }
 
+    /// Leaves out the shards that are not `wanted`.
+    pub(crate) fn retain(&mut self, wanted: &dyn Fn(ShardId) -> bool) {
+        self.replicas.retain(|shard, _| wanted(*shard));
+    }
+
     /// The last log entry of a shard's replica.
     pub fn end(&self, shard: ShardId) -> Option<LogPosition> {
         self.replicas.get(&shard).map(|(end, _)| *end)
@@ -116,14 +125,38 @@ impl Merge {
 
     /// Writes and finishes the backup; returns its size in bytes.
     pub fn write(&self, dir: BackupDir) -> io::Result<u64> {
-        let mut file = BufWriter::with_capacity(CHUNK_BYTES, &dir.data);
-        export::write(&|table, visit| self.records(table, visit), &mut file)?;
-        file.flush()?;
-        dir.seal(self.level.unwrap_or(ClusterVersion::V1))?;
-        Ok(dir.data.metadata()?.len())
+        let level = self.level.unwrap_or(ClusterVersion::V1);
+        let segment_bytes = if level >= SEALED_FORMAT {
+            self.assemble(&dir.dir, level)?.finish(&dir.data)?.1
+        } else {
+            let mut file = BufWriter::with_capacity(CHUNK_BYTES, &dir.data);
+            export::write(&|table, visit| self.records(table, visit), &mut file)?;
+            file.flush().map(|()| 0)?
+        };
+        dir.seal(level)?;
+        Ok(dir.data.metadata()?.len() + segment_bytes)
     }
 
-    /// The backup as a simulated disk.
+    fn assemble(&self, dir: &Path, level: ClusterVersion) -> io::Result<Assembly> {
+        let mut assembly = Assembly::new(dir)?;
+        assembly.push(Part::Begin { level })?;
+        for (&shard, (_, source)) in &self.replicas {
+            read(source, &mut |reads| {
+                let select = |table, visit: &mut Visit<'_>| self.select(reads, shard, table, visit);
+                let generation = live::shard_parts(shard, &select, &mut |part| assembly.push(part))?;
+                let state = StateReads::new(reads, shard, generation);
+                for_each_piece(&state, |_| false, &|| Ok(()), &mut |piece| match piece {
+                    Piece::Sealed(block) => {
+                        assembly.push_block(block.summary.clone(), true, &state.frame(&block)?)
+                    }
+                    Piece::Unsealed(block) => assembly.push_block(block.summary(), false, &block.compress()?),
+                })
+            })?;
+        }
+        assembly.push(Part::End).map(|()| assembly)
+    }
+
+    /// The backup as a simulated disk, on which all records are unsealed.
     #[doc(hidden)]
     pub fn image(&self) -> io::Result<Image> {
         let mut image = Image::default();
@@ -154,6 +187,9 @@ impl Merge {
         table: Table,
         visit: &mut Visit<'_>,
     ) -> io::Result<()> {
+        if table == Table::State {
+            return visit_state(reads, shard, visit);
+        }
         let (Table::Meta, Some(has_quorum)) = (table, self.gathered.get(&shard)) else {
             return live::select(reads, Some(shard), table, visit);
         };
@@ -167,6 +203,23 @@ impl Merge {
             }
         })?;
         visit(&marker, &record::seal(&marker, &[u8::from(*has_quorum)]))
+    }
+}
+
+/// Visits the records of a shard's state, sealed or not, as LMDB stores unsealed ones.
+fn visit_state(reads: &dyn Reads, shard: ShardId, visit: &mut Visit<'_>) -> io::Result<()> {
+    let applied = inspect::read_meta::<Applied>(reads, shard, Meta::Applied);
+    let generation = applied.map_err(io::Error::other)?.unwrap_or_default().generation;
+    let (state, mut cursor) = (StateReads::new(reads, shard, generation), Bytes::new());
+    loop {
+        let page = state.next_page(&mut cursor)?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        for (key, value) in page {
+            let key = keys::state(shard, generation, &key);
+            visit(&key, &record::seal(&key, &value))?;
+        }
     }
 }
 

@@ -16,6 +16,8 @@ use crate::raft::wire::{
 const WIRE_1: &str = include_str!("../../tests/golden/wire-1.txt");
 /// The messages that wire version 9 added.
 const WIRE_9: &str = include_str!("../../tests/golden/wire-9.txt");
+/// The messages that wire version 13 added.
+const WIRE_13: &str = include_str!("../../tests/golden/wire-13.txt");
 
 fn vote() -> Vote {
     Vote::new_committed(300, 2)
@@ -159,11 +161,25 @@ fn raft_messages_match_the_golden_bytes() {
     ];
     let answers = answers.map(|(name, answer)| (format!("answer/{name}"), answer.encode(9)));
     compare(&requests.into_iter().chain(answers).collect::<Vec<_>>(), WIRE_9);
+    let request = RaftRequest {
+        shard: SHARD,
+        life: 0,
+        body: RaftBody::SnapshotBlocks,
+    };
+    let answer = RaftResponse::SnapshotBlocks {
+        ids: Bytes::from_static(&[7; 16]),
+        is_last: true,
+    };
+    let found = [
+        ("request/snapshot-blocks".to_owned(), request.encode()),
+        ("answer/snapshot-blocks".to_owned(), answer.encode(13)),
+    ];
+    compare(&found, WIRE_13);
 }
 
 #[test]
 fn golden_messages_decode_and_truncated_or_extended_ones_do_not() {
-    for line in WIRE_1.lines().chain(WIRE_9.lines()) {
+    for line in WIRE_1.lines().chain(WIRE_9.lines()).chain(WIRE_13.lines()) {
         let (name, hex) = line.split_once(' ').unwrap();
         let bytes = unhex(hex);
         let round_trip = |bytes: &[u8]| {

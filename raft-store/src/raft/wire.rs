@@ -60,6 +60,9 @@ pub enum RaftBody {
         /// The replica's disk incarnation, once the leader has assigned it.
         life: Option<u16>,
     },
+    /// Between [`Self::SnapshotBegin`] and the first chunk: requests the next page of the blocks that the replica has, which the
+    /// stream then omits. From wire version 13 on.
+    SnapshotBlocks,
 }
 
 /// The bootstrap state of a replica, as reported to peers that are joining.
@@ -101,6 +104,12 @@ pub enum RaftResponse {
         life: u16,
         /// Whether the join is complete: the committed membership gives the replica its final role, and has no earlier incarnation of it.
         votes: bool,
+    },
+    /// To [`RaftBody::SnapshotBlocks`].
+    SnapshotBlocks {
+        /// Concatenated block ids.
+        ids: Bytes,
+        is_last: bool,
     },
 }
 

@@ -24,21 +24,17 @@ use tokio::sync::oneshot;
 
 use crate::log::put_meta;
 use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::snapshot::{RecordReader, Snapshot, SnapshotData, SpooledSnapshot};
+use crate::snapshot::{Install, Snapshot, SnapshotData, meta_of};
 use crate::state::cache::ReadCache;
 use crate::state::cold::PausedView;
 use crate::state::view::{ApplyView, FailureTrackingReads, LiveView};
 use crate::state::{BufferStatus, LiveState, RangeDeleter, ShardState};
 use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::lookup::cold_read;
-use crate::store::record;
-use crate::store::{Batch, Reads, Table, flush, submit_and_wait};
+use crate::store::{Batch, Reads, flush, submit_and_wait};
 
 /// The maximum number of entries applied before yielding to other tasks and to readers of the state: about a millisecond of work.
 const APPLY_CHUNK: usize = 64;
-
-/// The size of a batch during a snapshot install. It is small enough to share a group commit with the batches of other shards.
-const INSTALL_BATCH_BYTES: usize = 1024 * 1024;
 
 /// A side effect of an applied entry, for the [`Observer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -278,22 +274,17 @@ impl StateMachine {
     }
 
     /// Writes a snapshot's records under a generation that is not current yet.
-    async fn stage(&self, spooled: &SpooledSnapshot, generation: u32) -> io::Result<()> {
-        let mut records = spooled.records()?;
+    async fn stage(&self, mut install: Install, generation: u32) -> io::Result<Install> {
         loop {
             self.state.store.room().await;
-            let shard = self.state.shard;
-            let next = move || {
-                let batch = next_batch(&mut records, shard, generation)?;
-                Ok((batch, records))
-            };
-            let (mut batch, remaining) = spooled.run(next).await?;
+            let next = move || Ok(((install.next_batch)(generation)?, install));
+            let mut batch;
+            (batch, install) = self.state.spool.run(next).await?;
             if batch.is_empty() {
-                return Ok(());
+                return Ok(install);
             }
-            records = remaining;
             self.state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
-            batch.require_level(spooled.level());
+            batch.require_level(install.level);
             // Not awaited: the record that switches to this generation is ordered after it.
             self.state.store.submit(batch, Box::new(|_| {}));
         }
@@ -307,19 +298,6 @@ impl StateMachine {
         );
         self.state.delete_all(deleter).await
     }
-}
-
-fn next_batch(records: &mut RecordReader, shard: ShardId, generation: u32) -> io::Result<Batch> {
-    let mut batch = Batch::new();
-    while batch.bytes() < INSTALL_BATCH_BYTES {
-        let Some((key, value)) = records.next()? else {
-            break;
-        };
-        let key = keys::state(shard, generation, &key);
-        let record = record::seal(&key, &value);
-        batch.put(Table::State, key, record);
-    }
-    Ok(batch)
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -369,10 +347,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
         self.state.health.check_io()?;
-        let spooled = snapshot.spool().await?;
-        if spooled.meta() != meta {
+        // A snapshot of blocks keeps the sealer paused. One of records is of a cluster version at which nothing is sealed.
+        let install = Box::pin(snapshot.into_install(&self.state)).await?;
+        if install.meta != *meta {
             // If the records were newer than openraft assumes, some entries would be applied twice.
-            let reason = format!("a snapshot of {} was announced as {meta}", spooled.meta());
+            let reason = format!("a snapshot of {} was announced as {meta}", install.meta);
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
         // No write of the old state may reach the disk after the record that switches the generation.
@@ -386,9 +365,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         };
         // An earlier install may have failed half-way without a restart.
         self.clear(applied.generation).await?;
-        self.stage(&spooled, applied.generation).await?;
+        let install = self.stage(install, applied.generation).await?;
         let mut switch = Batch::new();
-        switch.require_level(spooled.level());
+        switch.require_level(install.level);
         put_meta(&mut switch, self.state.shard, Meta::Applied, &applied);
         submit_and_wait(&*self.state.store, switch).await?;
         {
@@ -403,6 +382,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             .flushed
             .send_modify(|flushed| flushed.applied = applied);
         let index = meta.last_log_id.map_or(0, |log_id| log_id.index);
+        // The sealer resumes only now that the new generation is current, and deletes the segments that it does not use.
+        drop(install);
         self.observer.installed(self.state.shard, index);
         self.clear(old).await
     }
@@ -415,10 +396,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 fn snapshot_of(state: &Arc<ShardState>, applied: Applied) -> Snapshot {
     Snapshot {
-        meta: SnapshotMeta {
-            last_log_id: applied.log_id,
-            last_membership: applied.membership,
-        },
+        meta: meta_of(applied),
         snapshot: SnapshotData::live(Arc::clone(state)),
     }
 }

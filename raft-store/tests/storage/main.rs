@@ -21,4 +21,5 @@ mod sim_disk;
 mod snapshot;
 mod store;
 mod support;
+mod transfer;
 mod wal;

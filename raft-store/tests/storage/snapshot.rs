@@ -227,23 +227,30 @@ async fn a_corrupt_truncated_or_foreign_stream_is_refused_before_the_install() {
 
 #[tokio::test]
 async fn an_install_raises_the_format_before_it_writes_records() {
+    for level in [ClusterVersion::V4, ClusterVersion::NEWEST] {
+        install_at(level).await;
+    }
+}
+
+async fn install_at(level: ClusterVersion) {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     let mut shard = shard(&store, dir.path()).await;
-    let level = ClusterVersion::NEWEST.number();
-    let raise = Command::Raise { level }.encode(ClusterVersion::V1);
+    let raise = Command::Raise {
+        level: level.number(),
+    }
+    .encode(ClusterVersion::V1);
     apply_all(&mut shard, 1, &[old(), vec![raise]].concat()).await;
     let stream = stream_of(build(&mut shard).await).await;
     let other = TempDir::new().unwrap();
     let installed = heed(other.path());
     assert!(install_with(&stream, other.path(), &installed, u64::MAX).await);
-    assert_eq!(installed.level(), ClusterVersion::NEWEST);
-
-    let snapshot = receive(&shard.reader, &stream).await.unwrap();
+    assert_eq!(installed.level(), level);
 
     // If the format cannot be raised, none of the snapshot's records is written.
     fs::create_dir(dir.path().join("FORMAT.new")).unwrap();
     let before = stored(&store);
+    let snapshot = receive(&shard.reader, &stream).await.unwrap();
     let meta = snapshot.meta.clone();
     let installed = shard.state_machine.install_snapshot(&meta, snapshot.snapshot);
     installed.await.unwrap_err();

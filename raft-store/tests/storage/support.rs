@@ -239,6 +239,10 @@ impl Store for FaultyStore {
     fn metrics(&self) -> &StoreMetrics {
         self.inner.metrics()
     }
+
+    fn segments(&self) -> Option<&dyn throng_raft_store::store::segments::Segments> {
+        self.inner.segments()
+    }
 }
 
 /// After [`tear`](Self::tear), every read fails as corrupt, as LMDB's do in a tree that lacks a page.

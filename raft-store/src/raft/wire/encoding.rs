@@ -42,6 +42,7 @@ enum Body {
     Join {
         life: Option<u16>,
     },
+    SnapshotBlocks,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -98,6 +99,7 @@ pub(crate) enum WireResponse {
     Draining,
     Stands(WireBootstrapState),
     Joins { life: u16, votes: bool },
+    SnapshotBlocks { ids: Bytes, is_last: bool },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -152,6 +154,7 @@ impl Encodable for RaftRequest {
             RaftBody::SnapshotEnd { vote } => Body::SnapshotEnd { vote: (*vote).into() },
             RaftBody::Look => Body::Look,
             RaftBody::Join { life } => Body::Join { life: *life },
+            RaftBody::SnapshotBlocks => Body::SnapshotBlocks,
         };
         let body = match self.life {
             // Incarnation 0 is sent without the `OfLife` envelope, because it is the only one that the first release knows.
@@ -184,6 +187,7 @@ impl Encodable for RaftRequest {
             },
             Body::Look => RaftBody::Look,
             Body::Join { life } => RaftBody::Join { life },
+            Body::SnapshotBlocks => RaftBody::SnapshotBlocks,
             Body::OfLife { .. } => return Err(DecodeError("nested incarnation envelopes".to_owned())),
         };
         Ok(Self {
@@ -221,6 +225,10 @@ impl Encodable for RaftResponse {
                 life: *life,
                 votes: *votes,
             },
+            Self::SnapshotBlocks { ids, is_last } => WireResponse::SnapshotBlocks {
+                ids: ids.clone(),
+                is_last: *is_last,
+            },
         }
     }
 
@@ -246,6 +254,7 @@ impl Encodable for RaftResponse {
                 WireBootstrapState::Holds => BootstrapState::Holds,
             }),
             WireResponse::Joins { life, votes } => Self::Joins { life, votes },
+            WireResponse::SnapshotBlocks { ids, is_last } => Self::SnapshotBlocks { ids, is_last },
         })
     }
 }
