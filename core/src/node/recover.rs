@@ -1,4 +1,4 @@
-//! Disaster recovery: rebuilds a single-node cluster from a surviving store or a backup, after a majority of the nodes is lost.
+//! Disaster recovery: rebuilds a cluster from a surviving store or a backup, after a majority of the nodes is lost.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -99,11 +99,21 @@ pub fn recover_with(
     node: NodeInfo,
     options: RecoverOptions,
 ) -> BoxFuture<'_, Result<ClusterMap, CoreError>> {
+    recover_on(dir, vec![node], options)
+}
+
+/// [`recover_with`] for one node or several. With several, each gets its store from [`rebuild::extract_store`].
+#[doc(hidden)]
+pub fn recover_on(
+    dir: &Path,
+    nodes: Vec<NodeInfo>,
+    options: RecoverOptions,
+) -> BoxFuture<'_, Result<ClusterMap, CoreError>> {
     Box::pin(async move {
         require_store(dir)?;
         let store = NodeStore::open(dir, &StoreOptions::default());
         let store = store.map_err(|error| CoreError::store(dir, error))?;
-        let map = rebuild::rebuild_with(&store, node, options).await;
+        let map = rebuild::rebuild_on(&store, nodes, options).await;
         map.map_err(|error| failed(dir, &error))
     })
 }

@@ -43,7 +43,7 @@ impl Model {
     pub fn after_recovery(&self) -> Option<Problem> {
         let nodes = u32::try_from(self.report.map.nodes.len()).unwrap_or(u32::MAX);
         let next = match nodes {
-            _ if self.report.placement.replicas.is_some() => return None,
+            _ if self.report.placement.replicas.is_some() => return self.under_replicated(),
             0 | REPLICAS_MIN => return None,
             ..REPLICAS_MIN => Advice::AddNodes {
                 total: REPLICAS_MIN,
@@ -57,6 +57,21 @@ impl Model {
             "the cluster has had no replication factor since its recovery, so every core node ({nodes}) holds every shard"
         );
         Some(self.for_version(Problem { what: reason, next }))
+    }
+
+    /// A restore on several nodes leaves one replica of each shard.
+    fn under_replicated(&self) -> Option<Problem> {
+        let replicas = self.report.placement.replicas? as usize;
+        let shards = self.report.map.shards.iter();
+        let shards = shards.filter(|shard| shard.id != META_SHARD && shard.voters.len() < replicas);
+        let shards: Vec<ShardId> = shards.map(|shard| shard.id).collect();
+        (!shards.is_empty()).then(|| Problem {
+            what: format!(
+                "the recovery has left {} with fewer than {replicas} replicas",
+                names::shards(&shards)
+            ),
+            next: Advice::Balance { replicas: None },
+        })
     }
 
     /// The shards with more replicas in one zone than the zones of their eligible nodes require.

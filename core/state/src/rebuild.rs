@@ -14,6 +14,8 @@ mod channels;
 pub mod dangling;
 mod repairs;
 mod rosters;
+#[doc(hidden)]
+pub mod spread;
 mod tokens;
 #[doc(hidden)]
 pub mod users;
@@ -147,11 +149,14 @@ pub struct RecoveryScan {
     tokens: Tokens,
     /// The highest level of any shard; 0 for the first. The meta shard may be older than those with files.
     level: u16,
+    /// The bytes of each shard's keys and values.
+    bytes: BTreeMap<ShardId, u64>,
 }
 
 impl RecoveryScan {
     /// Adds a record of a shard. The records of the meta shard must come first.
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
+        *self.bytes.entry(shard).or_default() += (key.len() + value.len()) as u64;
         self.channels.add(shard, key, value)?;
         self.rosters.add(key, value)?;
         self.users.add(shard, key, value)?;

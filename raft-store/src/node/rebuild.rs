@@ -1,13 +1,17 @@
-//! Disaster recovery: turns a backup, or the store of the last surviving node, into a single-node cluster.
+//! Disaster recovery: turns a backup, or the store of the last surviving node, into a new incarnation of its cluster.
 //!
 //! 1. Apply every entry in the logs, since some were probably acknowledged.
 //! 2. Scan all records and advance the counters whose old values clients or nodes may remember (`throng_state::rebuild`).
-//! 3. Restart each log at the index and term of the new incarnation, with this node as the only member of each Raft group, and write the
-//!    new map and cluster key.
+//! 3. Restart each log at the index and term of the new incarnation, with the members that the new map gives each Raft group, and write
+//!    that map and the new cluster key.
 //!
 //! Step 3 is one transaction. Until it commits the groups keep their old members, so an interrupted recovery is simply run again.
+//! A store that was recovered for several nodes is then split among them.
 
 mod shard;
+mod split;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,6 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
 use openraft::vote::RaftLeaderId as _;
@@ -22,13 +27,15 @@ use openraft::{EntryPayload, Membership};
 use throng_protocol::cluster::LogEnd;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
-use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane, SHARDS_PER_PLANE_MAX};
 use throng_state::Effect;
 use throng_state::rebuild::dangling::DanglingRefs;
 use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
 use throng_state::rebuild::{Rebuild, Recovery, RecoveryScan};
 
 pub use self::shard::ShardBackup;
+#[doc(hidden)]
+pub use self::split::extract_store;
 use crate::backup::inspect::{self, LogPosition};
 #[doc(hidden)]
 pub use crate::compat::node_rebuild::*;
@@ -42,6 +49,9 @@ use crate::raft::types::{Applied, LogId, StoredMembership, Vote, log_id};
 use crate::replica::state_machine::{Notice, Observer};
 use crate::store::keys::{self, Meta};
 use crate::store::record;
+use crate::store::sealed::put_change;
+use crate::store::segments::SegmentId;
+use crate::store::sealed::StateReads;
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
 /// The number of Raft terms reserved per tick (one second) of the recovery clock: more than the elections that fit into a second.
@@ -105,6 +115,24 @@ struct ShardEnd {
     level: ClusterVersion,
 }
 
+/// The members of a new Raft group.
+struct Group {
+    /// The voter whose replica the store becomes.
+    local: Member,
+    voters: BTreeSet<u64>,
+    learners: Vec<u64>,
+}
+
+impl Group {
+    fn single(local: Member) -> Self {
+        Self {
+            local,
+            voters: BTreeSet::from([local.id()]),
+            learners: Vec::new(),
+        }
+    }
+}
+
 fn invalid(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
@@ -164,9 +192,25 @@ pub async fn rebuild_with(
     node: NodeInfo,
     options: RecoverOptions,
 ) -> io::Result<ClusterMap> {
-    let id = node.id;
+    rebuild_on(store, vec![node], options).await
+}
+
+/// [`rebuild_with`] for one node or several. With several, no node may start on the store itself: see [`extract_store`].
+#[doc(hidden)]
+pub fn rebuild_on(
+    store: &NodeStore,
+    nodes: Vec<NodeInfo>,
+    options: RecoverOptions,
+) -> BoxFuture<'_, io::Result<ClusterMap>> {
+    Box::pin(run(store, nodes, options))
+}
+
+async fn run(store: &NodeStore, nodes: Vec<NodeInfo>, options: RecoverOptions) -> io::Result<ClusterMap> {
     let mut scan = RecoveryScan::default();
     let meta = apply_log(store, META_SHARD, Plane::Meta).await?;
+    if nodes.len() > 1 && !meta.level.places_shards() {
+        return Err(invalid("at its cluster version, every node holds every shard"));
+    }
     add_all(store, META_SHARD, &meta.applied, &mut scan)?;
     let existing = log_ends(store)?;
     let mut ends = Vec::new();
@@ -184,11 +228,13 @@ pub async fn rebuild_with(
         // Remember the old cluster's nodes: the recovered node dials them, in case they return.
         store.record_former_nodes(&map.nodes).await?;
     }
-    let rebuild = scan.recover(node, &options.now()).map_err(invalid)?;
+    let rebuild = scan.recover_on(&nodes, &options.now()).map_err(invalid)?;
     let mut rebuild = rebuild.ok_or_else(no_map)?;
-    let member = Member::added(id, rebuild.generation());
-    let member =
-        member.ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
+    let groups = ends
+        .iter()
+        .chain([&meta])
+        .map(|end| new_group(&rebuild, end.shard));
+    let groups = groups.collect::<io::Result<Vec<_>>>()?;
     for end in &ends {
         let rest = rewrite_records(store, end, &mut rebuild, PAGE.bytes).await?;
         submit_and_wait(store.store(), rest).await?;
@@ -210,8 +256,8 @@ pub async fn rebuild_with(
             );
         }
     }
-    for end in ends.iter().chain([&meta]) {
-        reset_log(&mut batch, end, member, rebuild.incarnation());
+    for (end, group) in ends.iter().chain([&meta]).zip(&groups) {
+        reset_log(&mut batch, end, group, rebuild.incarnation());
     }
     let wait = rebuild
         .due_ms()
@@ -220,7 +266,41 @@ pub async fn rebuild_with(
         tokio::time::sleep(Duration::from_millis(wait + 1)).await;
     }
     submit_and_wait(store.store(), batch).await?;
+    remove_unmapped_segments(store, rebuild.map())?;
     Ok(rebuild.map().clone())
+}
+
+/// Deletes the segments of the message shards that the map lacks, since no sealer will run for them.
+fn remove_unmapped_segments(store: &NodeStore, map: &ClusterMap) -> io::Result<()> {
+    let Some(segments) = store.store().segments() else {
+        return Ok(());
+    };
+    let shards = (1..=2 * SHARDS_PER_PLANE_MAX).map(ShardId);
+    for shard in shards.filter(|shard| map.may_be_added(*shard)) {
+        for number in segments.list(shard).into_keys() {
+            segments.remove(SegmentId { shard, number })?;
+        }
+    }
+    Ok(())
+}
+
+/// The members of a shard in the new map. The nodes that do not vote in the meta shard are its learners.
+fn new_group(rebuild: &Rebuild, shard: ShardId) -> io::Result<Group> {
+    let map = rebuild.map();
+    let voters = map.shard(shard).map_or(&[][..], |info| &info.voters);
+    let first = voters.first().ok_or_else(no_map)?;
+    let first = Member::added(*first, rebuild.generation())
+        .ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
+    let mut group = Group::single(first);
+    for node in map.nodes.iter().map(|node| node.id) {
+        let id = Member { node, ..first }.id();
+        if voters.contains(&node) {
+            group.voters.insert(id);
+        } else if shard == META_SHARD {
+            group.learners.push(id);
+        }
+    }
+    Ok(group)
 }
 
 fn no_map() -> io::Error {
@@ -285,19 +365,15 @@ fn state_batches<'a>(
     shard: ShardId,
     applied: &Applied,
 ) -> impl Iterator<Item = io::Result<Vec<(Bytes, Bytes)>>> + use<'a> {
-    let mut from = keys::generation(shard, applied.generation);
-    let to = keys::generation_end(shard, applied.generation);
+    let (generation, mut cursor) = (applied.generation, Bytes::new());
     std::iter::from_fn(move || {
-        let page = match store.store().scan(Table::State, &from, &to, PAGE) {
-            Ok(page) => page,
-            Err(failure) => return Some(Err(failure.into())),
-        };
-        from = keys::successor(&page.last()?.0);
-        let open = |(key, record): (Bytes, Bytes)| {
-            let value = record::open(Table::State, &key, &record).map_err(invalid)?;
-            Ok((keys::state_inner(&key), value))
-        };
-        Some(page.into_iter().map(open).collect())
+        let mut page = Ok(Vec::new());
+        let read = store.store().read(&mut |reads| {
+            page = StateReads::new(reads, shard, generation).next_page(&mut cursor);
+            Ok(())
+        });
+        let page = read.map_err(Into::into).and(page).map_err(io::Error::from);
+        Some(page).filter(|page| !page.as_ref().is_ok_and(Vec::is_empty))
     })
 }
 
@@ -338,16 +414,12 @@ async fn rewrite_records(
     bytes: usize,
 ) -> io::Result<Batch> {
     let shard = end.shard;
-    let generation = end.applied.generation;
+    let (state, format) = ((shard, end.applied.generation), store.level());
     let add = |batch: &mut Batch, effects: Vec<Effect>| {
         for effect in effects {
             match effect {
-                Effect::Put { key, value } => {
-                    let key = keys::state(shard, generation, &key);
-                    let record = record::seal(&key, &value);
-                    batch.put(Table::State, key, record);
-                }
-                Effect::Delete { key } => batch.delete(Table::State, keys::state(shard, generation, &key)),
+                Effect::Put { key, value } => put_change(batch, state, format, &key, Some(&value)),
+                Effect::Delete { key } => put_change(batch, state, format, &key, None),
                 _ => {}
             }
         }
@@ -368,14 +440,14 @@ async fn rewrite_records(
     Ok(batch)
 }
 
-/// Empties a shard's log as if a snapshot of its state had been installed, and makes `member` the only voter.
-fn reset_log(batch: &mut Batch, end: &ShardEnd, member: Member, incarnation: Incarnation) {
-    let shard = end.shard;
+/// Empties a shard's log as if a snapshot of its state had been installed, and replaces its members.
+fn reset_log(batch: &mut Batch, end: &ShardEnd, group: &Group, incarnation: Incarnation) {
+    let (shard, member) = (end.shard, group.local);
     let index = end.applied.log_id.map_or(0, |applied| applied.index);
     let index = incarnation.first_counter().max(index + 1);
     let term = (u64::from(incarnation.number()) * TERMS_PER_TICK).max(end.term + 1);
     let start_id = log_id(term, index);
-    let members = Membership::new_with_defaults(vec![BTreeSet::from([member.id()])], []);
+    let members = Membership::new_with_defaults(vec![group.voters.clone()], group.learners.clone());
     let applied = Applied {
         log_id: Some(start_id),
         membership: StoredMembership::new(Some(start_id), members),

@@ -12,7 +12,7 @@ use crate::node::NodeStore;
 use crate::store::dir::sync_dir;
 
 /// The side file of a recovered store with the nodes of earlier incarnations.
-const FORMER_NODES_FILE: &str = "FORMER_NODES";
+pub(super) const FORMER_NODES_FILE: &str = "FORMER_NODES";
 
 /// Most former nodes that are remembered: those of several recoveries of a large cluster.
 const FORMER_NODES_MAX: usize = 64;

@@ -55,6 +55,11 @@ impl Owner {
         Self::new(&file.cluster, file.id, &ca)
     }
 
+    /// The owner of another node's directory in the same cluster.
+    pub fn for_node(self, node: u64) -> Self {
+        Self { node, ..self }
+    }
+
     fn new(cluster: &str, node: u64, ca: &Path) -> Self {
         Self {
             cluster: cluster.to_owned(),

@@ -1,20 +1,21 @@
 //! `throng ctl recover`: disaster recovery. After the loss of a quorum, it makes a single-node cluster from a surviving store or from
-//! a backup.
+//! a backup. `split` restores a backup on several nodes instead, and `shards` recovers single shards of a running cluster.
 
 mod shards;
+mod split;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use futures_util::future::{LocalBoxFuture, join_all};
 use tempfile::TempDir;
 use throng_admin::datetime;
 use throng_core::{
-    BackupDir, ClockError, Merge, PeerReport, RecoverOptions, RecoverySummary, STORE_DIR, ShardGaps,
-    missing_wal, preview_recovery, recover_with,
+    BackupDir, ClockError, Merge, PeerReport, RecoverOptions, RecoverySummary, SEGMENTS_DIR, STORE_DIR,
+    ShardGaps, missing_wal, preview_recovery, recover_with,
 };
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
@@ -56,6 +57,9 @@ pub struct RecoverArgs {
     /// Restore this backup, made by `throng ctl backup`; the node must have no store
     #[arg(long, value_name = "DIR")]
     copy: Option<PathBuf>,
+    /// Divide the shards of --copy among all core nodes of the configuration, and write their data directories to DIR/core-ID
+    #[arg(long, value_name = "DIR", requires = "copy")]
+    split: Option<PathBuf>,
     /// Take the shards that --copy or this node's store lacks, or has an older state of, from this backup or store; may be repeated;
     /// staged in TMPDIR
     #[arg(long, value_name = "DIR")]
@@ -151,15 +155,22 @@ pub fn run(mut args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failur
 
 async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure> {
     let file = node.core_file()?;
-    let me = local_node(&file)?.clone();
+    local_node(&file)?;
     // A recovery listens on no port, so it also runs where the name of the stopped node does not resolve.
     let ports = Ports::NONE;
     let data = file.data_dir();
-    if !args.dry_run {
-        refuse_foreign(&data)?;
-    }
-    Owner::from_config(&file).check(&data)?;
-    let source_dir = source(&args, &data)?;
+    let source_dir = if let Some((dir, backup)) = args.split.as_ref().zip(args.copy.as_ref()) {
+        split::check_target(&args, &file, dir)?;
+        backup.clone()
+    } else {
+        if !args.dry_run {
+            refuse_foreign(&data)?;
+        }
+        Owner::from_config(&file).check(&data)?;
+        source(&args, &data)?
+    };
+    // With --split the command may run on any machine, so the node of --id is queried like the others.
+    let local = args.split.is_none().then_some(file.id);
     // Until the recovery is confirmed nothing is written, not even a certificate.
     let client = if args.others_are_lost && !args.dry_run {
         super::new_ca::check_recovery(&file).await?;
@@ -173,7 +184,7 @@ async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure
         .iter()
         .map(|node| (node.id, node.address()))
         .collect_tree();
-    let mut unreachable = unreachable_nodes(&file, client.as_ref(), &others).await?;
+    let mut unreachable = unreachable_nodes(local, client.as_ref(), &others).await?;
     let merged = merge_sources(&args, &source_dir)?;
     let sources = std::iter::once(&source_dir).chain(&args.fill_from);
     let names: Vec<String> = sources.map(|dir| dir.display().to_string()).collect();
@@ -188,7 +199,7 @@ async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure
             .iter()
             .map(|node| (node.id.0, node.address.clone()));
         let unnamed = known.filter(|(id, _)| !others.contains_key(id));
-        unreachable.extend(unreachable_nodes(&file, client.as_ref(), &unnamed.collect_tree()).await?);
+        unreachable.extend(unreachable_nodes(local, client.as_ref(), &unnamed.collect_tree()).await?);
     }
     if client.is_none() && !unreachable.is_empty() {
         output::note("the other core nodes were not queried, because this node has no valid certificate yet");
@@ -207,20 +218,34 @@ async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure
             "make sure that this cannot happen, and pass --others-are-lost",
         ));
     }
-    let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
     let is_backup = args.copy.is_some() || merged.is_some();
-    let staging = stage(is_backup.then_some(source_dir), &data).map_err(failed)?;
+    let next = match &args.split {
+        Some(dir) => split::restore(&args, &file, source_dir, dir).await?,
+        None => recover_local_node(&args, &file, is_backup.then_some(source_dir)).await?,
+    };
+    Ok(args.finish(next))
+}
+
+/// Makes this node a single-node cluster, from a backup or else from its own store. Returns the next steps.
+async fn recover_local_node(
+    args: &RecoverArgs,
+    file: &CoreFile,
+    backup: Option<&Path>,
+) -> Result<String, Failure> {
+    let data = file.data_dir();
+    let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
     let node = NodeInfo {
         id: NodeId(file.id),
-        address: me.address(),
+        address: local_node(file)?.address(),
     };
+    let staging = stage(backup, &data).map_err(failed)?;
     let map = recover_with(&staging, node, args.options()).await;
-    map.map_err(|error| core_failure(&error, &ports))?;
-    Owner::from_config(&file).claim(&data)?;
+    map.map_err(|error| core_failure(&error, &Ports::NONE))?;
+    Owner::from_config(file).claim(&data)?;
     // The indexes may have messages that the recovered store lacks, and that no deletion would reach.
     crate::search::remove_indexes(&data).map_err(failed)?;
     finish(&data).map_err(failed)?;
-    Ok(args.finish(next_steps(file.id)))
+    Ok(next_steps(file.id))
 }
 
 fn next_steps(id: u64) -> String {
@@ -405,6 +430,9 @@ fn report_remaining_data(
     ports: &Ports,
 ) -> Result<(RecoverySummary, ShardGaps), Failure> {
     let contents = intact_store(source_dir)?;
+    if args.split.is_some() {
+        split::check_version(&contents)?;
+    }
     warn_without_quorum(&contents);
     let (remaining, gaps, clock) =
         preview_recovery(source_dir, args.options()).map_err(|error| core_failure(&error, ports))?;
@@ -497,13 +525,13 @@ async fn refuse_running_original(
     ))
 }
 
-/// Returns those of the other `nodes` that are unreachable. Fails if one of them is running and has data.
+/// Returns those of `nodes`, except the `local` one, that are unreachable. Fails if one of them is running and has data.
 async fn unreachable_nodes(
-    file: &CoreFile,
+    local: Option<u64>,
     client: Option<&PeerClient>,
     nodes: &BTreeMap<u64, String>,
 ) -> Result<Vec<String>, Failure> {
-    let others = nodes.iter().filter(|(id, _)| **id != file.id);
+    let others = nodes.iter().filter(|(id, _)| Some(**id) != local);
     let probes = others.map(|(&id, address)| async move {
         let report = match client {
             Some(client) => client.query(NodeId(id), address).await,
@@ -560,7 +588,7 @@ fn copy_backup(backup: &Path, data: &Path) -> io::Result<()> {
         rename(&staging, &copying, data)?;
         fs::remove_dir_all(&copying)?;
     }
-    copy_dir(backup, &copying)?;
+    copy_dir(backup, &copying, Segments::Copy)?;
     File::create(copying.join(RESTORED))?;
     sync(&copying)?;
     rename(&copying, &staging, data)
@@ -569,6 +597,10 @@ fn copy_backup(backup: &Path, data: &Path) -> io::Result<()> {
 /// Gives the recovered store its final name.
 fn finish(data: &Path) -> io::Result<()> {
     let staging = data.join(RECOVERING);
+    // The recovery may have deleted segments, which must not reappear.
+    if staging.join(SEGMENTS_DIR).exists() {
+        sync(&staging.join(SEGMENTS_DIR))?;
+    }
     match fs::remove_file(staging.join(RESTORED)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => sync(&staging)?,
@@ -576,9 +608,18 @@ fn finish(data: &Path) -> io::Result<()> {
     rename(&staging, &data.join(STORE_DIR), data)
 }
 
+/// How the copy of a store gets the segments.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Segments {
+    Copy,
+    /// One symbolic link per file, so that deleting or adding a segment does not change the original.
+    Link,
+}
+
 /// Copies durably. The copies are private and writable, whatever the modes of the backup are.
-fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_dir(from: &Path, to: &Path, segments: Segments) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(to)?;
+    let is_linked = segments == Segments::Link && to.ends_with(SEGMENTS_DIR);
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let name = entry.file_name();
@@ -587,7 +628,11 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
             continue;
         }
         if from.is_dir() {
-            copy_dir(&from, &to.join(name))?;
+            copy_dir(&from, &to.join(name), segments)?;
+            continue;
+        }
+        if is_linked {
+            symlink(from.canonicalize()?, to.join(name))?;
             continue;
         }
         let mut file = File::options()
@@ -622,7 +667,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let backup = dir.path().join("backup");
         let data = dir.path().join("data");
-        fs::create_dir(&backup).expect("created");
+        let segment = Path::new(SEGMENTS_DIR).join("101-1.zst");
+        fs::create_dir_all(backup.join(SEGMENTS_DIR)).expect("created");
+        fs::write(backup.join(&segment), "history").expect("written");
         fs::write(backup.join("FORMAT"), "of the backup").expect("written");
         fs::set_permissions(backup.join("FORMAT"), fs::Permissions::from_mode(0o444)).expect("set");
         fs::create_dir_all(data.join(PARTIAL_COPY)).expect("created");
@@ -637,5 +684,10 @@ mod tests {
         finish(&data).expect("renamed");
         refuse_interrupted_recovery(&data).expect("finished");
         assert!(!data.join(STORE_DIR).join(RESTORED).exists());
+        fs::remove_dir_all(&backup).expect("removed");
+        assert_eq!(
+            fs::read(data.join(STORE_DIR).join(segment)).expect("read"),
+            b"history"
+        );
     }
 }

@@ -14,7 +14,7 @@ use throng_state::rebuild::incarnation::Incarnation;
 use throng_state::record::{ClockRecord, ClusterKeyRecord, Record};
 use throng_state::{Effect, recovery};
 
-use super::{applied_of, apply_log, invalid, log_ends, reset_log, state_batches};
+use super::{Group, applied_of, apply_log, invalid, log_ends, reset_log, state_batches};
 use crate::lmdb::read_only::ReadOnlyStore;
 use crate::log::{decode_meta, put_meta};
 use crate::node::NodeStore;
@@ -62,7 +62,12 @@ impl NodeStore {
                 put_state(&mut batch, recovery.shard, end.applied.generation, &key, &value);
             }
         }
-        reset_log(&mut batch, &end, member, Incarnation::at(recovery.tick));
+        reset_log(
+            &mut batch,
+            &end,
+            &Group::single(member),
+            Incarnation::at(recovery.tick),
+        );
         Ok(submit_and_wait(self.store(), batch).await?)
     }
 

@@ -31,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, clap::Args)]
 #[group(
     requires_all = ["cluster", "shard", "lost"],
-    conflicts_with_all = ["NodeArgs", "copy", "fill_from", "allow_empty_shards", "others_are_lost", "new_cluster", "trust_clock"],
+    conflicts_with_all = ["NodeArgs", "copy", "split", "fill_from", "allow_empty_shards", "others_are_lost", "new_cluster", "trust_clock"],
 )]
 #[command(next_help_heading = "Recovering shards of a running cluster")]
 pub(super) struct ShardArgs {
