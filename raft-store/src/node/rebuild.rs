@@ -49,9 +49,8 @@ use crate::raft::types::{Applied, LogId, StoredMembership, Vote, log_id};
 use crate::replica::state_machine::{Notice, Observer};
 use crate::store::keys::{self, Meta};
 use crate::store::record;
-use crate::store::sealed::put_change;
+use crate::store::sealed::{StateReads, put_change};
 use crate::store::segments::SegmentId;
-use crate::store::sealed::StateReads;
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
 /// The number of Raft terms reserved per tick (one second) of the recovery clock: more than the elections that fit into a second.
