@@ -1,6 +1,8 @@
-//! `throng ctl backup`: an online backup of the cluster, copied from one core node or [gathered](builder) from several.
+//! `throng ctl backup`: an online backup of the cluster, copied from one core node or [gathered](builder) from several, in full or
+//! [incrementally](incremental).
 
 mod builder;
+mod incremental;
 mod inventory;
 
 use std::collections::BTreeMap;
@@ -25,6 +27,7 @@ use throng_server::store_check::{self, Counts, shard_list};
 
 use self::inventory::ReplicaInventory;
 use super::leaders::core_node;
+use crate::repository::Repository;
 use crate::s3;
 
 /// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs under a second.
@@ -40,11 +43,14 @@ pub struct BackupArgs {
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// New local directory, or s3://BUCKET/NAME, which is staged in TMPDIR first; or the core node to copy, as `2` or `core-2`
-    #[arg(value_name = "DEST|NODE")]
-    first: PathBuf,
+    #[arg(value_name = "DEST|NODE", required_unless_present = "incremental")]
+    first: Option<PathBuf>,
     /// The destination, after a node; the node is ignored unless every node holds every shard
     #[arg(value_name = "DEST")]
     second: Option<PathBuf>,
+    /// Instead of DEST: add a backup to this repository, a directory or s3://BUCKET/PREFIX, and copy only what it lacks
+    #[arg(long, value_name = "REPO", conflicts_with = "second")]
+    incremental: Option<PathBuf>,
     /// Write a partial backup if some shards have no reachable replica
     #[arg(long)]
     allow_missing: bool,
@@ -54,12 +60,16 @@ pub struct BackupArgs {
 }
 
 impl BackupArgs {
-    /// Parses `[NODE] DEST`.
+    /// Parses `[NODE] DEST`, where `--incremental` takes the place of `DEST`.
     fn node_and_destination(&self) -> Result<(Option<NodeId>, &Path), Failure> {
-        let first = self.first.to_string_lossy();
-        match (core_node(&first), &self.second) {
+        let last = self.second.as_deref().or(self.incremental.as_deref());
+        let Some(path) = &self.first else {
+            return Ok((None, last.expect("clap requires a destination")));
+        };
+        let first = path.to_string_lossy();
+        match (core_node(&first), last) {
             (Ok(node), Some(dir)) => Ok((Some(NodeId(node)), dir)),
-            (Err(_), None) => Ok((None, &self.first)),
+            (Err(_), None) => Ok((None, path)),
             (Err(reason), Some(_)) => Err(Failure::usage(
                 reason,
                 first,
@@ -108,12 +118,17 @@ impl fmt::Display for BackupReport {
             shards => format!("{shards} shards"),
         };
         let dir = self.folder.display();
-        let megabytes = self.bytes.div_ceil(1_000_000);
+        let megabytes = megabytes(self.bytes);
         write!(f, "backed up {source} to {dir} ({megabytes} MB)")?;
         self.holds
             .as_ref()
             .map_or(Ok(()), |contents| write!(f, "\n  {}", Counts(contents)))
     }
+}
+
+/// A size for a report, rounded up.
+pub fn megabytes(bytes: u64) -> u64 {
+    bytes.div_ceil(1_000_000)
 }
 
 /// Takes the backup. If it is complete and every shard had a quorum, also updates the cluster's backup metric.
@@ -123,6 +138,17 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
         node,
         allow_missing: args.allow_missing,
     };
+    if args.incremental.is_some() {
+        let repository = Repository::at(dir)?;
+        let admin = Admin::connect(&ClusterFile::read(&args.cluster)?)
+            .await?
+            .discover()
+            .await;
+        if Box::pin(incremental::run(&admin, scope, repository, args.json)).await? {
+            record_backup(&admin).await;
+        }
+        return Ok(Exit::Holds);
+    }
     let url = dir.to_str().filter(|url| strip_scheme(url).is_some());
     if url.is_none() {
         s3::refuse_url(
@@ -142,13 +168,8 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
         .holds
         .as_ref()
         .is_some_and(|contents| contents.missing.is_empty());
-    if is_complete
-        && report.without_quorum.is_empty()
-        && let Err(reason) = admin.record_backup().await
-    {
-        output::note(format_args!(
-            "the backup is complete, but the cluster's backup metric was not updated: {reason}"
-        ));
+    if is_complete && report.without_quorum.is_empty() {
+        record_backup(&admin).await;
     }
     if args.json {
         output::print(serde_json::to_string(&report).unwrap_or_default())
@@ -156,6 +177,14 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
         output::print(report)
     }
     Ok(Exit::Holds)
+}
+
+async fn record_backup(admin: &Admin) {
+    if let Err(reason) = admin.record_backup().await {
+        output::note(format_args!(
+            "the backup is complete, but the cluster's backup metric was not updated: {reason}"
+        ));
+    }
 }
 
 /// Backs up to an S3-compatible store. The backup is staged and verified locally before the upload.
@@ -211,23 +240,26 @@ async fn stage_and_upload(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> R
     Ok(report)
 }
 
-/// Creates the directory of a new backup, and returns its writer.
-pub fn create(dir: &Path) -> Result<BackupDir, Failure> {
+/// Creates a directory for backups unless it exists.
+pub fn create_private(dir: &Path) -> Result<(), Failure> {
     // Mode 0700, because a backup contains the secrets of all apps.
     match DirBuilder::new().mode(0o700).create(dir) {
         // A missing parent is a typo or a volume that is not mounted, and the backup would land on the wrong disk.
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Err(Failure::usage(
-                "the parent directory of the backup does not exist",
-                dir.parent().unwrap_or(dir).display().to_string(),
-                "correct the path, mount the volume, or create that directory; nothing was written",
-            ));
-        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(Failure::usage(
+            "the parent directory of the backup does not exist",
+            dir.parent().unwrap_or(dir).display().to_string(),
+            "correct the path, mount the volume, or create that directory; nothing was written",
+        )),
         Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            return Err(Failure::io("writing the backup", dir, &error));
+            Err(Failure::io("writing the backup", dir, &error))
         }
-        _ => {}
+        _ => Ok(()),
     }
+}
+
+/// Creates the directory of a new backup, and returns its writer.
+pub fn create(dir: &Path) -> Result<BackupDir, Failure> {
+    create_private(dir)?;
     BackupDir::create(dir).map_err(|error| match error {
         OpenError::Io { path, error } => Failure::io("writing the backup", &path, &error),
         error => Failure::usage(
@@ -250,8 +282,22 @@ pub async fn verify_backup(dir: &Path) -> Result<Contents, Failure> {
     })
 }
 
-/// Backs up the cluster into a new directory.
-pub async fn copy(admin: &Admin, scope: Scope, dir: &Path) -> Result<BackupReport, Failure> {
+/// The nodes that a backup is copied from.
+enum Sources {
+    Node(NodeId),
+    Gathered {
+        inventory: Box<ReplicaInventory>,
+        allow_missing: bool,
+    },
+}
+
+/// Chooses the sources of a backup to `dir`. A single one is the `preferred` node, if that is current.
+async fn choose_sources(
+    admin: &Admin,
+    scope: Scope,
+    preferred: Option<NodeId>,
+    dir: &Path,
+) -> Result<Sources, Failure> {
     let nodes = admin.members().cores().map(|(id, _)| NodeId(id)).collect();
     let inventory = ReplicaInventory::query(admin, nodes).await;
     let single = match scope.node {
@@ -262,22 +308,33 @@ pub async fn copy(admin: &Admin, scope: Scope, dir: &Path) -> Result<BackupRepor
             None
         }
         Some(node) => Some(node),
-        None => inventory.single_source(admin).await,
+        None => inventory.single_source(admin, preferred).await,
     };
-    let report = match single {
+    Ok(match single {
         // Only a gathered backup records that it had no quorum.
         Some(node) if inventory.lacks_quorum() && inventory.nodes().contains(&node) => {
             await_current(admin, node, dir).await?;
-            builder::run(
-                admin,
-                ReplicaInventory::query(admin, vec![node]).await,
-                false,
-                dir,
-            )
-            .await?
+            Sources::Gathered {
+                inventory: Box::new(ReplicaInventory::query(admin, vec![node]).await),
+                allow_missing: false,
+            }
         }
-        Some(node) => copy_node(admin, node, dir).await?,
-        None => builder::run(admin, inventory, scope.allow_missing, dir).await?,
+        Some(node) => Sources::Node(node),
+        None => Sources::Gathered {
+            inventory: Box::new(inventory),
+            allow_missing: scope.allow_missing,
+        },
+    })
+}
+
+/// Backs up the cluster into a new directory.
+pub async fn copy(admin: &Admin, scope: Scope, dir: &Path) -> Result<BackupReport, Failure> {
+    let report = match choose_sources(admin, scope, None, dir).await? {
+        Sources::Node(node) => copy_node(admin, node, dir).await?,
+        Sources::Gathered {
+            inventory,
+            allow_missing,
+        } => builder::run(admin, *inventory, allow_missing, dir).await?,
     };
     match &report.holds {
         Some(contents) if !contents.missing.is_empty() && !scope.allow_missing => Err(Failure::new(

@@ -5,11 +5,15 @@ mod live;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use throng_backup::strip_scheme;
 use throng_core::{DanglingRefs, STORE_DIR, dangling_references, is_store, verify_without_wal};
 use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 use throng_protocol::sort;
 use throng_server::store_check::{StoreCheck, describe, verify_isolated, warn_without_quorum};
+
+use crate::backups;
+use crate::repository::Repository;
 
 const PERMANENT_HINT: &str = "But an earlier recovery has left its shards inconsistent. To repair the cluster, run `throng ctl upgrade finish` if it is \
                        below version 3, stop its edges, take a backup, and restore that with `throng ctl recover --copy`";
@@ -20,7 +24,7 @@ const TRANSIENT_HINT: &str = "Its shards were saved at different moments, which 
 /// The arguments of `throng ctl verify`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct VerifyArgs {
-    /// A backup, the data directory of a stopped node, or the directory of `throng up`
+    /// A backup, a repository of incremental backups, the data directory of a stopped node, or the directory of `throng up`
     #[arg(value_name = "DIR", required_unless_present = "cluster")]
     folder: Option<PathBuf>,
     /// Compare the replicas of a running cluster instead, by digests of their state at one log index
@@ -56,6 +60,9 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     if args.here {
         output::print(serde_json::to_string(&verify_in_process(dir, args.without_wal)?).unwrap_or_default());
         return Ok(Exit::Holds);
+    }
+    if dir.to_str().and_then(strip_scheme).is_some() || Repository::exists(dir).await {
+        return backups::verify(dir, None, args.json).await;
     }
     let mut exit = Exit::Holds;
     for store in stores(dir)? {
@@ -127,7 +134,7 @@ impl fmt::Display for Report {
 }
 
 /// Finds the stores in a backup, a node's data directory, or the directory of `throng up`.
-fn stores(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub(crate) fn stores(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let direct = [directory.to_owned(), directory.join(STORE_DIR)]
         .into_iter()
         .find(|dir| is_store(dir));

@@ -1,21 +1,26 @@
-//! The objects under one prefix of a bucket, for `throng-files`: credentials, sizes, deletion and listing.
+//! The objects under one prefix of a bucket, for `throng-files` and incremental backups: credentials, small objects, deletion and listing.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use hyper::{HeaderMap, StatusCode};
-use object_store::ObjectStoreExt as _;
 use object_store::aws::{AmazonS3, AwsCredential, AwsCredentialProvider};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
+use object_store::{GetOptions, GetRange, ObjectStore as _, ObjectStoreExt as _};
 use percent_encoding::utf8_percent_encode;
+use tokio::time::timeout;
 use url::Url;
 
 use crate::config::{Config, ESCAPED, Variables, parse_url, split};
-use crate::connector::Connector;
+use crate::connector::{Connector, REQUEST_TIMEOUT};
 use crate::error::Error;
 use crate::request_error::{Refusal, RequestError};
-use crate::{credentials, http_client};
+use crate::{STALLS_MAX, credentials, http_client};
 
 /// The first pause between retries. Short, because a client may be waiting.
 const BACKOFF: Duration = Duration::from_millis(20);
@@ -30,6 +35,7 @@ pub struct Bucket {
     name: String,
     prefix: String,
     connector: Connector,
+    backoff: Duration,
     client: reqwest::Client,
     credentials: AwsCredentialProvider,
     /// The URL of the prefix at the public endpoint.
@@ -62,12 +68,21 @@ impl Bucket {
             connector: Connector::new(&config, Arc::clone(&credentials))?,
             public_client: http_client::build(&public_url, config.ca_file.as_deref(), config.proxy.clone())?,
             client: http_client::build(&config.url, config.ca_file.as_deref(), config.proxy.clone())?,
+            backoff: BACKOFF,
             name: name.to_owned(),
             prefix: prefix.to_owned(),
             public_url,
             credentials,
             config,
         })
+    }
+
+    /// Pauses longer between retries, because no client is waiting.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_backups(self) -> Self {
+        let backoff = crate::BACKOFF;
+        Self { backoff, ..self }
     }
 
     pub fn region(&self) -> &str {
@@ -118,6 +133,58 @@ impl Bucket {
             Err(error) if error.status() == Some(StatusCode::NOT_FOUND) => Ok(None),
             Err(error) => Err(self.explain(error)),
         }
+    }
+
+    /// Creates or replaces an object with one checksummed request.
+    #[doc(hidden)]
+    pub fn put<'a>(&'a self, key: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let stored = self.object(key)?.put(&Path::from(key), bytes.into()).await;
+            stored.map(drop).map_err(|error| self.explain(error))
+        })
+    }
+
+    /// Reads an object, or the part of `range` that it has, into memory; `None` if it does not exist. A broken download starts over.
+    #[doc(hidden)]
+    pub fn get<'a>(
+        &'a self,
+        key: &'a str,
+        range: Option<Range<u64>>,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, Error>> {
+        Box::pin(async move {
+            let (store, path) = (self.object(key)?, Path::from(key));
+            let mut attempts = 0;
+            loop {
+                let options = GetOptions {
+                    range: range.clone().map(GetRange::Bounded),
+                    ..GetOptions::default()
+                };
+                let mut body = match store.get_opts(&path, options).await.map_err(RequestError::from) {
+                    Ok(response) => response.into_stream(),
+                    Err(error) => {
+                        return match error.status() {
+                            Some(StatusCode::NOT_FOUND) => Ok(None),
+                            Some(StatusCode::RANGE_NOT_SATISFIABLE) => Ok(Some(Bytes::new())),
+                            _ => Err(self.explain(error)),
+                        };
+                    }
+                };
+                let mut bytes = Vec::new();
+                let error = loop {
+                    match timeout(REQUEST_TIMEOUT, body.next()).await {
+                        Ok(Some(Ok(data))) => bytes.extend_from_slice(&data),
+                        Ok(Some(Err(error))) => break RequestError::from(error),
+                        Ok(None) => return Ok(Some(bytes.into())),
+                        Err(_) => break RequestError::Timeout(REQUEST_TIMEOUT),
+                    }
+                };
+                attempts += 1;
+                if attempts >= STALLS_MAX {
+                    return Err(self.explain(error));
+                }
+                tokio::time::sleep(self.backoff * attempts).await;
+            }
+        })
     }
 
     /// Deletes an object. A missing object is no error, but a missing bucket is.
@@ -179,7 +246,7 @@ impl Bucket {
 
     /// A store whose requests all go to `url`, over the shared connections.
     fn at(&self, url: Url) -> Result<AmazonS3, Error> {
-        let store = self.connector.at(url).store(HeaderMap::new(), BACKOFF);
+        let store = self.connector.at(url).store(HeaderMap::new(), self.backoff);
         store.map_err(|error| self.explain(error))
     }
 

@@ -1,5 +1,5 @@
 //! A backup as one object in an S3-compatible store, through `object_store`: a multipart upload that never overwrites, and a
-//! resumable download. [`Bucket`] gives attachments the same configuration, credentials and errors.
+//! resumable download. [`Bucket`] gives attachments and incremental backups the same configuration, credentials and errors.
 //!
 //! The futures are boxed, so that their bodies are compiled here and not in the caller's crate.
 

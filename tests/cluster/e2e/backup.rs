@@ -93,6 +93,48 @@ fn a_backup_is_uploaded_to_s3_and_fetched_again() {
 }
 
 #[test]
+fn incremental_backups_to_s3_are_restored_verified_and_pruned() {
+    let temp = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| temp.path().join(name).display().to_string();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let store = runtime.block_on(s3::serve(&temp.path().join("s3"), "copies"));
+    let store = format!("http://{}", store.expect("a store"));
+    let _system = up(&temp.path().join("data"), 1);
+    let (dir, cluster) = (path("data"), Cluster::at(path("data")));
+    cluster.create_hall("town", "ann");
+    post(&cluster, "before");
+    let ctl = |args: &[&str]| run_with_store(&store, temp.path(), s3::SECRET, &[&["ctl"], args].concat());
+    let repository = "s3://copies/town";
+    let back_up = || {
+        ctl(&["backup", "--cluster", &dir, "--incremental", repository, "--json"])
+            .exits(0)
+            .json()
+    };
+    let first = back_up();
+    post(&cluster, "after");
+    let second = back_up();
+    assert_eq!(first["sources"], second["sources"]);
+
+    let name = first["name"].as_str().expect("a name");
+    ctl(&["fetch", repository, &path("first"), "--backup", name]).prints(0, name);
+    ctl(&["backups", "prune", repository, "--keep=1", "--dry-run"]).prints(0, name);
+    assert_eq!(ctl(&["backups", "list", repository]).ok().lines().count(), 2);
+    ctl(&["backups", "prune", repository, "--keep=1"]).prints(0, "backups kept: 1");
+    ctl(&["fetch", repository, &path("second")]).ok();
+    let entries = |name| verified(&temp.path().join(name)).exits(0).json()["holds"]["entries"].clone();
+    assert_eq!([entries("first"), entries("second")], [1, 2]);
+
+    ctl(&["verify", repository]).prints(0, "is intact");
+    let packs = std::fs::read_dir(path("s3/copies/town/packs")).expect("a directory");
+    let reused = packs
+        .flatten()
+        .find(|pack| pack.file_name().to_string_lossy().starts_with("000001-"));
+    std::fs::remove_file(reused.expect("the second backup reuses a pack").path()).expect("removed");
+    ctl(&["backups", "verify", repository]).prints(1, "is missing or corrupt");
+    ctl(&["fetch", repository, &path("damaged")]).reports(3, "the backup is damaged");
+}
+
+#[test]
 fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
     let dir = tempfile::tempdir().expect("a directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -259,6 +259,8 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     );
     cluster.api("POST", r#"town/channels/hall/messages {"text":"public"}"#);
     cluster.reports("ctl backup core-2 --cluster @cluster @older", 0, "gathered");
+    let incremental = "ctl backup --cluster @cluster --incremental @repository";
+    cluster.ok(incremental);
     change_shards(&cluster.args("ctl shards add --message 1 --cluster @cluster"));
 
     let mut replay = cluster.start_replay();
@@ -279,9 +281,11 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     let moving = std::thread::spawn(move || change_shards(&command));
     cluster.back_up_through_s3("fetched");
     moving.join().expect("the move succeeds");
+    cluster.ok(incremental);
+    cluster.ok("ctl fetch @repository @increment");
     assert!(!acked.is_empty() && !replay.has_exited().expect("a status"));
     replay.kill().expect("killed");
-    for backup in ["backup", "fetched"] {
+    for backup in ["backup", "fetched", "increment"] {
         let verified = cluster.json(&format!("ctl verify --json @{backup}"));
         assert!(verified["dangling"].is_array(), "{verified}");
         let holds = &verified["holds"];

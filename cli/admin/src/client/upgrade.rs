@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde::de::DeserializeOwned;
@@ -25,7 +26,7 @@ type StoredReplicas = (ShardsReport, BTreeMap<ShardId, LogEnd>);
 pub struct BackupLane {
     reader: LaneReader,
     /// Keeps the lane open. If the request on this lane has paused user erasures, dropping the writer lets them resume.
-    _writer: LaneWriter,
+    writer: LaneWriter,
     /// The wire version of the connection.
     version: u16,
     location: String,
@@ -35,6 +36,22 @@ impl BackupLane {
     /// Receives the next event. Fails if the stream ends or stalls.
     pub fn next(&mut self) -> BoxFuture<'_, Result<BackupEvent, Failure>> {
         Box::pin(async move { self.receive().await })
+    }
+
+    /// Sends a frame that the request announces.
+    #[doc(hidden)]
+    pub fn send(&mut self, frame: Bytes) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let reason = match tokio::time::timeout(REQUEST_TIMEOUT, self.writer.write_one(frame)).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("no data accepted for {} s", REQUEST_TIMEOUT.as_secs()),
+            };
+            Err(
+                Failure::new("the backup request was not delivered", &self.location, "retry")
+                    .with_cause(reason),
+            )
+        })
     }
 
     async fn receive<T: DeserializeOwned>(&mut self) -> Result<T, Failure> {
@@ -221,7 +238,10 @@ impl Admin {
             }
             let connection = self.pool.connection(PeerId::Core(node), addr).await;
             let connection = connection.map_err(|error| unreachable(error.to_string()))?;
-            if connection.version() < BACKUP_SINCE {
+            let is_incremental = matches!(request, Some(ShardBackupRequest::CopyExcept(_)));
+            if connection.version() < BACKUP_SINCE
+                || (is_incremental && cluster::max_level_for_wire(connection.version()) < ClusterVersion::V5)
+            {
                 return Err(Failure::outdated_node(location));
             }
             let lane = connection
@@ -236,7 +256,7 @@ impl Admin {
             }
             Ok(BackupLane {
                 reader,
-                _writer: writer,
+                writer,
                 version: connection.version(),
                 location,
             })

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use futures_util::future::join_all;
 use throng_admin::Admin;
 use throng_core::Merge;
+use throng_core::backup_parts::LogPosition;
 use throng_output::failure::Failure;
 use throng_output::output;
 use throng_protocol::cluster::ShardBackupRequest;
@@ -22,7 +23,8 @@ use throng_protocol::placement::{META_SHARD, Plane};
 use throng_server::store_check::shard_list;
 
 use super::inventory::{ReplicaInventory, Source};
-use super::{BackupReport, await_applied, create, download, verify_backup};
+use super::{BackupReport, await_applied, create, download, incremental, verify_backup};
+use crate::repository::{Manifest, Writer};
 
 /// The directory within an unfinished backup that holds the downloaded shards.
 const PARTS: &str = "parts";
@@ -38,6 +40,10 @@ struct BackupBuilder<'a> {
     downloads: usize,
     merge: Merge,
     sources: BTreeMap<u32, String>,
+    /// The destination of an incremental backup. Only the meta shard is then in `merge`, for its erasures.
+    writer: Option<&'a mut Writer>,
+    /// The last log entry of each shard's best copy.
+    ends: BTreeMap<ShardId, LogPosition>,
 }
 
 /// Writes and verifies the backup.
@@ -47,20 +53,7 @@ pub(super) async fn run(
     allow_missing: bool,
     dir: &Path,
 ) -> Result<BackupReport, Failure> {
-    if inventory.shards(Plane::Meta).is_empty() {
-        return Err(no_map());
-    }
-    let lost = inventory.lost();
-    if !lost.is_empty() && !inventory.is_partial() {
-        let next = "start a node that has the data, or restore an older backup: a partial backup needs a replication factor".to_owned();
-        return Err(Failure {
-            next,
-            ..no_replica(&lost)
-        });
-    }
-    if !lost.is_empty() && !allow_missing {
-        return Err(no_replica(&lost));
-    }
+    let lost = omitted_shards(&inventory, allow_missing)?;
     let failed = |error: io::Error| Failure::io("writing the backup", dir, &error);
     let writer = create(dir)?;
     let parts = dir.join(PARTS);
@@ -68,15 +61,7 @@ pub(super) async fn run(
         fs::remove_dir_all(&parts).map_err(failed)?;
     }
     fs::create_dir(&parts).map_err(failed)?;
-    let mut builder = BackupBuilder {
-        admin,
-        nodes: inventory.nodes(),
-        inventory,
-        parts,
-        downloads: 0,
-        merge: Merge::default(),
-        sources: BTreeMap::new(),
-    };
+    let mut builder = BackupBuilder::new(admin, inventory, parts, None);
     builder.copy_with_erasure_hold(&lost).await?;
     let sources = std::mem::take(&mut builder.sources);
     let merge = std::mem::take(&mut builder.merge);
@@ -98,7 +83,61 @@ pub(super) async fn run(
     })
 }
 
-impl BackupBuilder<'_> {
+/// Adds the shards to an incremental backup.
+pub(super) async fn run_incremental(
+    admin: &Admin,
+    inventory: ReplicaInventory,
+    allow_missing: bool,
+    writer: &mut Writer,
+) -> Result<(), Failure> {
+    let lost = omitted_shards(&inventory, allow_missing)?;
+    writer.manifest().missing.clone_from(&lost);
+    let parts = tempfile::Builder::new().prefix("throng-copy-").tempdir();
+    let parts =
+        parts.map_err(|error| Failure::io("staging the meta shard", &std::env::temp_dir(), &error))?;
+    let mut builder = BackupBuilder::new(admin, inventory, parts.keep(), Some(writer));
+    builder.copy_with_erasure_hold(&lost).await
+}
+
+/// The shards without a reachable replica. Fails unless the backup may leave them out.
+fn omitted_shards(inventory: &ReplicaInventory, allow_missing: bool) -> Result<Vec<ShardId>, Failure> {
+    if inventory.shards(Plane::Meta).is_empty() {
+        return Err(no_map());
+    }
+    let lost = inventory.lost();
+    if !lost.is_empty() && !inventory.is_partial() {
+        let next = "start a node that has the data, or restore an older backup: a partial backup needs a replication factor".to_owned();
+        return Err(Failure {
+            next,
+            ..no_replica(&lost)
+        });
+    }
+    if !lost.is_empty() && !allow_missing {
+        return Err(no_replica(&lost));
+    }
+    Ok(lost)
+}
+
+impl<'a> BackupBuilder<'a> {
+    fn new(
+        admin: &'a Admin,
+        inventory: ReplicaInventory,
+        parts: PathBuf,
+        writer: Option<&'a mut Writer>,
+    ) -> Self {
+        Self {
+            admin,
+            nodes: inventory.nodes(),
+            inventory,
+            parts,
+            downloads: 0,
+            merge: Merge::default(),
+            sources: BTreeMap::new(),
+            writer,
+            ends: BTreeMap::new(),
+        }
+    }
+
     /// One hold on the leader of any shard is enough, so nodes may fail. Two copies of the meta shard show whether all holds were lost.
     async fn copy_with_erasure_hold(&mut self, lost: &[ShardId]) -> Result<(), Failure> {
         let admin = self.admin;
@@ -157,6 +196,15 @@ impl BackupBuilder<'_> {
             let source = self.copy(*shard).await?;
             self.sources.insert(shard.0, format!("core-{}", source.node));
             self.merge.mark_gathered(*shard, source.has_quorum);
+            if let Some(writer) = &mut self.writer
+                && let Some(copy) = writer
+                    .manifest()
+                    .shards
+                    .iter_mut()
+                    .find(|copy| copy.shard == *shard)
+            {
+                copy.has_quorum = Some(source.has_quorum);
+            }
         }
         Ok(shards)
     }
@@ -172,6 +220,12 @@ impl BackupBuilder<'_> {
 
     /// Copies a shard, trying each node once: a replica may fail or move away at any moment.
     async fn copy(&mut self, shard: ShardId) -> Result<Source, Failure> {
+        if let Some(node) = self.copy_from_previous_source(shard).await {
+            return Ok(Source {
+                node,
+                has_quorum: true,
+            });
+        }
         let target = self.inventory.applied(shard);
         let mut tried = Vec::new();
         let mut last = no_replica(&[shard]);
@@ -190,15 +244,42 @@ impl BackupBuilder<'_> {
         Err(last)
     }
 
+    /// Copies a shard from the node that the previous incremental backup used, if that catches up with the best replica.
+    async fn copy_from_previous_source(&mut self, shard: ShardId) -> Option<NodeId> {
+        let node = self.writer.as_ref()?.previous_source(shard)?;
+        let target = self.inventory.substitute_index(shard, node)?;
+        let lag = await_applied(self.admin, node, &BTreeMap::from([(shard.0, target)])).await;
+        (lag.is_none() && self.copy_from(node, shard, target).await.is_ok()).then_some(node)
+    }
+
     async fn copy_from(&mut self, node: NodeId, shard: ShardId, target: u64) -> Result<(), Failure> {
         // Without a leader the replica may never apply these entries. Its log has them, and a recovery applies it.
         await_applied(self.admin, node, &BTreeMap::from([(shard.0, target)])).await;
         self.downloads += 1;
         let part = self.parts.join(format!("{shard}-{}", self.downloads));
-        download(self.admin, node, Some(shard), &part).await?;
-        let added = self.merge.add(&part);
-        added.map_err(|error| Failure::io("reading a downloaded shard", &part, &error))?;
-        match self.merge.end(shard) {
+        let failed = |error: io::Error| Failure::io("reading a downloaded shard", &part, &error);
+        if let Some(writer) = &mut self.writer {
+            let copies = incremental::download(self.admin, node, Some(shard), writer).await?;
+            if let Some((copy, Some(end))) = copies.into_iter().find(|(copy, _)| copy.shard == shard)
+                && Some(&end) > self.ends.get(&shard)
+            {
+                if shard == META_SHARD {
+                    let meta = Manifest {
+                        shards: vec![copy.clone()],
+                        ..writer.manifest().clone()
+                    };
+                    writer.repository().restore(&meta, &part).await?;
+                    self.merge.add(&part).map_err(failed)?;
+                }
+                writer.insert(copy);
+                self.ends.insert(shard, end);
+            }
+        } else {
+            download(self.admin, node, Some(shard), &part).await?;
+            self.merge.add(&part).map_err(failed)?;
+            self.ends.extend(self.merge.end(shard).map(|end| (shard, end)));
+        }
+        match self.ends.get(&shard) {
             Some(end) if end.index >= target => Ok(()),
             _ => Err(Failure::new(
                 format!("the replica of shard {shard} is lagging or has moved away"),

@@ -99,7 +99,7 @@ impl ReplicaInventory {
     }
 
     /// A node whose store alone is a current backup. That is preferred, because its shards are of one moment.
-    pub async fn single_source(&self, admin: &Admin) -> Option<NodeId> {
+    pub async fn single_source(&self, admin: &Admin, preferred: Option<NodeId>) -> Option<NodeId> {
         let total =
             |applied: &BTreeMap<ShardId, u64>| applied.values().copied().map(u128::from).sum::<u128>();
         let (&node, _) = self.applied.iter().max_by_key(|(_, applied)| total(applied))?;
@@ -124,10 +124,37 @@ impl ReplicaInventory {
             .iter()
             .map(|shard| (shard.id.0, self.applied(shard.id)))
             .collect_tree();
-        await_applied(admin, node, &target)
-            .await
-            .is_none()
-            .then_some(node)
+        let is_healthy = |node: &NodeId| map.shards.iter().all(|shard| self.is_healthy(shard.id, *node));
+        let preferred = preferred
+            .filter(|preferred| *preferred != node)
+            .filter(is_healthy);
+        for node in preferred.into_iter().chain([node]) {
+            if await_applied(admin, node, &target).await.is_none() {
+                return Some(node);
+            }
+        }
+        None
+    }
+
+    /// The index that the replica on `node` must have applied to be as good a source as the best one, which must have a quorum.
+    pub fn substitute_index(&self, shard: ShardId, node: NodeId) -> Option<u64> {
+        let best = self
+            .source(shard, &[])
+            .filter(|best| best.has_quorum && best.node != node)?;
+        let index = self.replica(shard, best.node)?.end.index.max(self.applied(shard));
+        self.is_healthy(shard, node).then_some(index)
+    }
+
+    fn is_healthy(&self, shard: ShardId, node: NodeId) -> bool {
+        self.replica(shard, node)
+            .is_some_and(|replica| replica.is_healthy)
+    }
+
+    fn replica(&self, shard: ShardId, node: NodeId) -> Option<&Replica> {
+        self.replicas
+            .get(&shard)?
+            .iter()
+            .find(|replica| replica.node == node)
     }
 
     /// The shards of a plane. Those being added count once they have data: the copied meta log may already put them into the map.
@@ -207,10 +234,12 @@ mod tests {
 
     use super::*;
 
-    /// The source among replicas given as node, term, index and health. Nodes 1 to 3 vote.
-    fn source(replicas: &[(u64, u64, u64, bool)]) -> Option<(u64, bool)> {
+    const SHARD: ShardId = ShardId(101);
+
+    /// The replicas of [`SHARD`], given as node, term, index and health. Nodes 1 to 3 vote.
+    fn inventory(replicas: &[(u64, u64, u64, bool)]) -> ReplicaInventory {
         let mut inventory = ReplicaInventory::default();
-        let id = ShardId(101);
+        let id = SHARD;
         let plane = Plane::Message;
         let voters = [1, 2, 3].map(NodeId).to_vec();
         inventory
@@ -232,8 +261,18 @@ mod tests {
             });
         }
         inventory
-            .source(id, &[])
-            .map(|source| (source.node.0, source.has_quorum))
+    }
+
+    fn source(replicas: &[(u64, u64, u64, bool)]) -> Option<(u64, bool)> {
+        let source = inventory(replicas).source(SHARD, &[]);
+        source.map(|source| (source.node.0, source.has_quorum))
+    }
+
+    #[test]
+    fn only_a_healthy_replica_that_has_applied_the_best_log_substitutes_for_it() {
+        let inventory = inventory(&[(1, 1, 12, true), (2, 1, 10, true), (3, 1, 12, false)]);
+        let indexes = [2, 3, 4].map(|node| inventory.substitute_index(SHARD, NodeId(node)));
+        assert_eq!(indexes, [Some(12), None, None]);
     }
 
     #[test]
