@@ -26,7 +26,7 @@ pub struct ReplayArgs {
     /// Directory of a running cluster
     #[arg(
         long,
-        conflicts_with_all = ["embedded", "push", "events", "moderation", "core_nodes", "replicas"],
+        conflicts_with_all = ["embedded", "push", "events", "moderation", "sealing", "core_nodes", "replicas"],
         required_unless_present = "embedded",
         value_name = "DIR"
     )]

@@ -218,16 +218,23 @@ fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
 
 #[test]
 fn changed_messages_converge_everywhere_under_faults() {
-    let flags = "--observers=10 --changes=0.5 --chaos=leader-kill=1 --chaos=client-drop=5";
+    let flags = "--observers=10 --changes=0.5 --sealing --chaos=leader-kill=1 --chaos=client-drop=5";
     let (code, report) = embedded(1_500, 2, flags);
     assert_eq!(code, Some(0), "{report}");
-    for kind in ["modified", "recalled", "deleted", "expanded", "since_checked"] {
+    for kind in [
+        "modified",
+        "recalled",
+        "deleted",
+        "expanded",
+        "since_checked",
+        "sealed_changes",
+    ] {
         assert!(report[kind].as_u64() > Some(0), "{kind}: {report}");
     }
     assert!(report["messages_checked"].as_u64() > Some(10_000), "{report}");
     let wrong = report.as_object().expect("an object").iter();
     let wrong: Vec<_> = wrong.filter(|(name, _)| name.ends_with("_wrong")).collect();
-    assert_eq!(wrong.len(), 12, "{report}");
+    assert_eq!(wrong.len(), 13, "{report}");
     assert!(wrong.iter().all(|(_, count)| **count == 0), "{report}");
 }
 
@@ -277,6 +284,8 @@ fn conflicting_flags_are_usage_errors() {
     for flags in [
         "--events --embedded --unread-cases",
         "--events --cluster data",
+        "--sealing --changes=0.2 --cluster data",
+        "--sealing --embedded",
         "--moderation --cluster data",
         "--moderation --embedded --record data",
         "--threads --embedded --unread-cases",

@@ -318,7 +318,14 @@ impl Changes {
         let quotes = random.random_range(0..6) == 0;
         // A third of the quotes refer to a recent message of another channel, except in capped groups, which have only one channel.
         let cross_channel = quotes && random.random_range(0..3) == 0 && context.topics.is_none();
-        let near = index.saturating_sub(LOOKBACK)..=index;
+        // With `--sealing`, half of the changes reach back to any time, because the latest messages are rarely sealed yet.
+        let reaches_back = context.is_sealing && random.random_bool(0.5);
+        let last = if reaches_back {
+            random.random_range(0..=index)
+        } else {
+            index
+        };
+        let near = last.saturating_sub(LOOKBACK)..=last;
         let candidate = |earlier: &usize| (context.trace.lines[*earlier].ch == *channel) != cross_channel;
         let earlier: Vec<usize> = near.filter(candidate).collect();
         if earlier.is_empty() {

@@ -49,6 +49,7 @@ pub struct Setup {
     pub offline: OfflineUsers,
     pub push: Option<Workload>,
     pub has_webhook: bool,
+    pub is_sealing: bool,
     pub moderation: Option<Moderation>,
     pub threads: threads::Workload,
 }
@@ -90,6 +91,8 @@ pub struct Context {
     pub push: Option<Workload>,
     /// Whether `--events` has registered a webhook.
     pub has_webhook: bool,
+    /// Whether `--sealing` is set.
+    pub is_sealing: bool,
     /// The workload of `--moderation`.
     pub moderation: Option<Moderation>,
     /// The workload of `--threads`.
@@ -137,6 +140,7 @@ impl Context {
             offline,
             push,
             has_webhook,
+            is_sealing,
             moderation,
             threads,
         } = setup;
@@ -159,6 +163,7 @@ impl Context {
             offline,
             push,
             has_webhook,
+            is_sealing,
             moderation,
             threads,
             rejoins: Mutex::default(),

@@ -23,6 +23,7 @@
 //! | placement (`--replicas`, `--chaos shard-move`, `shard-add`) | `shards` | `shards::verdict` |
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
+//! | sealed history (`--sealing`) | `sealing` | `changes::model` |
 //! | capped groups (`--group-kind capped`) | `topics` | `audit`, `fences`, `readers::recount` |
 //! | threads (`--threads`) | `threads` | `threads::model` |
 //! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
@@ -55,6 +56,7 @@ mod members;
 mod moderation;
 mod observers;
 mod offline;
+mod options;
 mod push;
 mod readers;
 mod record;
@@ -62,6 +64,7 @@ pub mod relay;
 mod report;
 mod rotation;
 mod screens;
+mod sealing;
 mod senders;
 mod shards;
 mod threads;
@@ -70,9 +73,7 @@ mod trace;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -84,11 +85,12 @@ use self::audit::{ChannelHistory, DeliveryLog, Verdict};
 use self::context::{Context, Setup};
 pub use self::error::Error;
 use self::events::Consumers;
-use self::external::{ExternalObserver, ExternalSpec};
+use self::external::ExternalObserver;
 pub use self::host::{FenceResult, Host, Login, Node, UnreadTotals};
 use self::members::{DeviceLog, Member};
 use self::observers::Observations;
 use self::offline::OfflineUsers;
+pub use self::options::Options;
 use self::readers::scenario::Scenario;
 use self::record::Record;
 pub use self::record::{as_text, hash};
@@ -108,106 +110,6 @@ const SETUP_CONCURRENCY: usize = 64;
 
 /// The device name of a sender that is not kicked.
 const SENDER_DEVICE: &str = "replay";
-
-/// The workload and the faults of a replay, as flags of `throng replay`.
-#[derive(Debug, Clone, clap::Args)]
-pub struct Options {
-    /// Number of core nodes of the embedded cluster
-    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
-    pub core_nodes: u8,
-    /// Keep each shard of the embedded cluster on this many nodes, and check the placement [default: on all nodes]
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
-    pub replicas: Option<u8>,
-    /// Kind of the groups to replay into
-    #[arg(long, value_name = "KIND", value_enum, default_value_t = GroupKind::Super)]
-    group_kind: GroupKind,
-    /// Send rate in messages per second, or max
-    #[arg(long, default_value = "max", value_parser = rate)]
-    rate: Rate,
-    /// Number of in-process observers, each of which receives all channels
-    #[arg(long, default_value_t = 10)]
-    observers: usize,
-    /// External programs, in any language, that also observe all channels
-    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse)]
-    programs: Vec<ExternalSpec>,
-    /// Seed for the behavior of observers and the schedule of faults
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
-    /// Write joins, acks, deliveries and kicks as JSON lines into this directory
-    #[arg(long)]
-    record: Option<PathBuf>,
-    /// Timeout for one send, and for the last deliveries: 120s, 2m, 1500ms
-    #[arg(long, default_value = "120s", value_parser = duration)]
-    pub patience: Duration,
-    /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill,
-    /// key-rotation, shard-move, shard-add
-    #[arg(long, value_name = "KIND=COUNT")]
-    chaos: Vec<chaos::FaultSpec>,
-    /// Kick members while they send, and let them rejoin
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
-    kicks: usize,
-    /// After each message, change or quote an earlier one with this probability
-    #[arg(long, value_name = "PROBABILITY", default_value_t = 0.0, value_parser = probability, conflicts_with = "record")]
-    changes: f64,
-    /// The share of the users who follow all channels with the SDK's screen loop, which allows skipping: from 0 to 1
-    #[arg(long, value_name = "SHARE", default_value_t = 0.0, value_parser = probability, conflicts_with = "push")]
-    skipping: f64,
-    /// Also check unread counts with private, targeted, uncounted and hidden messages, retention, leaving and rejoining
-    #[arg(long)]
-    unread_cases: bool,
-    /// Also check notification levels and badge counts while settings, defaults and mentions change
-    #[arg(long)]
-    notify_cases: bool,
-    /// With --push: the share of the users who are connected only while they send, from 0 to 1
-    #[arg(long, value_name = "SHARE", value_parser = probability, requires = "push")]
-    offline: Option<f64>,
-    /// Register devices for the offline users, and audit their pushes at a relay on loopback; needs --embedded and --offline
-    #[arg(long, requires = "offline", conflicts_with_all = ["changes", "unread_cases", "notify_cases"])]
-    push: bool,
-    /// Audit the event stream, and a webhook whose receiver on loopback refuses during the middle third; needs --embedded
-    #[arg(long, conflicts_with_all = ["unread_cases", "notify_cases"])]
-    events: bool,
-    /// Let a pre-send hook on loopback reject a tenth of the messages and rewrite a tenth, and audit the result; needs --embedded
-    #[arg(long, conflicts_with = "record")]
-    moderation: bool,
-    /// Play each topic as a thread, and audit the summaries, the pages of replies, and users' followed threads, counts and badges
-    #[arg(long, conflicts_with_all = ["programs", "record", "skipping", "unread_cases", "notify_cases"])]
-    #[arg(conflicts_with_all = ["push", "events", "moderation"])]
-    threads: bool,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Rate(Option<u32>);
-
-fn rate(text: &str) -> Result<Rate, String> {
-    match text {
-        "max" => Ok(Rate(None)),
-        other => match other.parse::<u32>() {
-            Ok(rate) if rate > 0 => Ok(Rate(Some(rate))),
-            _ => Err("expected messages per second, or max".to_owned()),
-        },
-    }
-}
-
-fn probability(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(chance) if (0.0..=1.0).contains(&chance) => Ok(chance),
-        _ => Err("expected a number from 0 to 1".to_owned()),
-    }
-}
-
-fn duration(text: &str) -> Result<Duration, String> {
-    let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let number: u64 = text[..split]
-        .parse()
-        .map_err(|_| "expected a number followed by ms, s or m".to_owned())?;
-    match &text[split..] {
-        "ms" => Ok(Duration::from_millis(number)),
-        "" | "s" => Ok(Duration::from_secs(number)),
-        "m" => Ok(Duration::from_secs(number * 60)),
-        _ => Err("expected a number followed by ms, s or m".to_owned()),
-    }
-}
 
 /// A replay whose options fit its trace, ready to run.
 #[derive(Debug)]
@@ -321,6 +223,7 @@ impl Replay {
             notify_cases: options.notify_cases,
             push,
             has_webhook: options.events,
+            is_sealing: options.sealing,
         };
         let context = Arc::new(Context::new(setup, gate, kick_gate));
         if context.changes.is_enabled() || options.push {
@@ -335,11 +238,17 @@ impl Replay {
         };
         let events = OptionFuture::from(consumers.map(|consumers| consumers.check(&context, &watchers)));
         report.events = events.await.transpose()?;
-        report.moderation = moderation::check(&context).await?;
-        report.placement = shards::check(&*context.host, &options).await?;
-        report.resumes += close(&context).await;
-        Ok(report)
+        conclude(&context, &options, report).await
     }
+}
+
+/// Runs the last audits, which are the same for every kind of group, and closes the clients.
+async fn conclude(context: &Context, options: &Options, mut report: Report) -> Result<Report, Error> {
+    report.moderation = moderation::check(context).await?;
+    report.sealing = sealing::check(context).await?;
+    report.placement = shards::check(&*context.host, options).await?;
+    report.resumes += close(context).await;
+    Ok(report)
 }
 
 /// The built-in observers and the external ones.
@@ -751,6 +660,7 @@ fn summary(
         skipping: None,
         topics: None,
         threads: None,
+        sealing: None,
         placement: None,
         wall_s: 0.0,
     };
@@ -775,22 +685,4 @@ fn bar(length: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} acked, {per_sec}, {eta} left");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rates_probabilities_and_durations_are_parsed() {
-        assert_eq!(rate("max").map(|rate| rate.0), Ok(None));
-        assert_eq!(rate("50").map(|rate| rate.0), Ok(Some(50)));
-        assert_eq!(probability("0.2"), Ok(0.2));
-        assert!(probability("1.1").is_err() && probability("often").is_err());
-        assert!(rate("0").is_err() && rate("fast").is_err());
-        assert_eq!(duration("120s"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("1500ms"), Ok(Duration::from_millis(1_500)));
-        assert!(duration("soon").is_err() && duration("3 h").is_err());
-    }
 }

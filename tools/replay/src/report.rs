@@ -14,6 +14,7 @@ use super::push::PushReport;
 use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
 use super::screens::SkipReport;
+use super::sealing::SealingReport;
 use super::shards::PlacementReport;
 use super::threads::ThreadReport;
 use super::topics::TopicReport;
@@ -80,6 +81,9 @@ pub struct Report {
     /// The result of `--threads`; absent without it.
     #[serde(flatten)]
     pub threads: Option<ThreadReport>,
+    /// The result of `--sealing`; absent without it.
+    #[serde(flatten)]
+    pub sealing: Option<SealingReport>,
     /// The placement of the shards; absent without `--replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementReport>,
@@ -241,6 +245,7 @@ impl Report {
         );
         failures.extend(self.topics.as_ref().and_then(TopicReport::failure));
         failures.extend(self.threads.as_ref().and_then(ThreadReport::failure));
+        failures.extend(self.sealing.as_ref().and_then(SealingReport::failure));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures.extend(
             self.placement
@@ -259,6 +264,7 @@ impl Report {
             self.skipping.as_ref().map(SkipReport::line),
             self.topics.as_ref().map(TopicReport::line),
             self.threads.as_ref().map(ThreadReport::line),
+            self.sealing.as_ref().map(SealingReport::line),
             self.placement.as_ref().map(PlacementReport::line),
         ];
         lines.into_iter().flatten().collect()
@@ -377,6 +383,7 @@ mod tests {
             skipping: None,
             topics: None,
             threads: None,
+            sealing: None,
             placement: None,
             wall_s: 1.0,
         }

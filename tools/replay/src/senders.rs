@@ -16,7 +16,7 @@ use super::audit::AckRecord;
 use super::context::Context;
 use super::members::Member;
 use super::record::{Record, SendLine, now_us};
-use crate::{Error, threads};
+use crate::{Error, sealing, threads};
 
 /// The maximum number of messages in flight: enough to fill every shard's group commit, but few enough that a fault does not hit thousands.
 const WINDOW: usize = 512;
@@ -35,6 +35,9 @@ pub async fn run(
     for index in 0..context.trace.lines.len() {
         if let Some(pace) = &mut pace {
             pace.tick().await;
+        }
+        if context.is_sealing && index == context.trace.lines.len().div_ceil(2) {
+            sealing::settle(&context, Duration::ZERO).await?;
         }
         context.gate.wait_for(index).await;
         context.kick_gate.wait_for(index).await;
@@ -159,7 +162,7 @@ async fn send_and_record(
 }
 
 /// Sends a message. If it is refused because its sender was kicked, it is retried with the same idempotency key after the rejoin.
-async fn send_as(
+pub async fn send_as(
     context: &Context,
     client: &Client,
     member: Option<&Arc<Member>>,

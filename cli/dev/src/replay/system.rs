@@ -76,6 +76,11 @@ impl System {
                 SEARCH_ENGINE,
                 std::env::var_os(SEARCH_ENGINE).unwrap_or_else(|| "none".into()),
             )
+            .envs(
+                options
+                    .sealing
+                    .then_some(("THRONG_CORE_STORAGE_SEAL_AFTER_SECONDS", "0")),
+            )
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             // If this process dies without dropping it, the child exits because its stdin closes.

@@ -172,11 +172,13 @@ async fn next_line<R: tokio::io::AsyncBufRead + Unpin>(
     }
 }
 
-/// Whether the core nodes inherit this variable: any of `[search]`, and any of `[files]` that does not select the store.
+/// Whether the core nodes inherit this variable: any of `[search]`, those of sealing, and any of `[files]` that does not select the store.
 pub fn is_inherited(name: &OsStr) -> bool {
     match name.to_str().and_then(|name| name.strip_prefix("THRONG_CORE_")) {
         None | Some("FILES_URL" | "FILES_DIRECTORY") => false,
-        Some(key) => key.starts_with("FILES_") || key.starts_with("SEARCH_"),
+        Some(key) => ["FILES_", "SEARCH_", "STORAGE_SEAL_"]
+            .iter()
+            .any(|start| key.starts_with(start)),
     }
 }
 

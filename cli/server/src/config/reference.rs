@@ -35,7 +35,7 @@ a file: `--id` selects the entry of a process.
 * In a variable or flag, write a list as in the file: `THRONG_GATEWAY_PROXY_PROTOCOL_FROM='["10.0.0.0/24"]'`. Only the file can set
   `[[nodes]]`, `[[edges]]` and `[[push.providers]]`.
 * An empty variable counts as unset. The log warns of a `THRONG_CORE_…` or `THRONG_GATEWAY_…` variable that matches no key, and names
-  the nearest one. `throng up` does not pass these variables on to its nodes.
+  the nearest one. `throng up` passes on only those of `[files]`, `[search]` and `storage.seal_…`.
 * `TOKIO_WORKER_THREADS` sets the number of runtime threads, by default one per CPU core. The nodes of `throng up` share a machine, so
   each gets twice its share of the cores, and an edge has as many `workers` as threads. Set the variable for `up` to change both.
 
