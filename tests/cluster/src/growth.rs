@@ -1,43 +1,45 @@
-//! Costs that must not grow with the history. A cluster imports a history, and then ten times as much. At each size its stores are dropped
-//! from the page cache, and pages, a ban and an erasure are measured by the kernel's counters of all three core nodes.
+//! Costs that must not grow with the history. A cluster imports a history, and then ten times as much. At each size, once it is sealed,
+//! the stores are dropped from the page cache, and starts, pages, a ban and an erasure are measured by the kernel's counters.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;
 use hyper::Method;
-use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
 use serde::Serialize;
 use serde_json::{Value, json};
 use throng_harness::api::Api;
 use throng_harness::cluster_file::ClusterFile;
 use throng_harness::observe::Metrics;
 
+use crate::backlog::{Backlog, LONG_AGO_MS};
 use crate::process::Binary;
+use crate::progress;
 use crate::proxy::Party;
+use crate::storage::{self, until_done};
 use crate::system::{CORES, Shape, System, blocking};
-use crate::{PATIENCE, progress};
 
-/// One message shard, with a log so short that it does not count as history.
+/// One message shard, with a log so short that it does not count as history, and no search index.
 const SHAPE: Shape = Shape {
     message: 1,
-    settings: "log_max_bytes = 1048576\n",
+    settings: "log_max_bytes = 1048576\n[search]\nengine = 'none'\n",
     ..Shape::LONG_LOGS
 };
 
 const CHANNELS: u64 = 20;
-const SENDERS: u64 = 1_000;
-/// The messages of one call of the import route.
-const BATCH: u64 = 500;
+/// The messages that are too young to be sealed, and their age, which is above the period of the ban.
+const RECENT_MESSAGES: u64 = 30_000;
+const RECENT_AGE: Duration = Duration::from_secs(2 * 86_400);
 const PAGES: u64 = 50;
 /// The messages of the user who is banned, and of the one who is erased.
 const REMOVED_MESSAGES: u64 = 100;
 /// The workers of each node's runtime, except for the node that has only its main thread.
 const WORKERS: usize = 2;
 
+const ADDED_MESSAGE_BYTES_MAX: u64 = 170;
+const START_GROWTH_MAX: f64 = 1.5;
 const PAGE_BYTES_MAX: u64 = 128_000;
 const RUNTIME_FAULTS_MAX: f64 = 0.05;
 const ERASURE_GROWTH_MAX: f64 = 1.3;
@@ -60,6 +62,8 @@ pub struct Cost {
     pub major_faults: u64,
     /// Those of the threads that run Raft.
     pub runtime_major_faults: u64,
+    /// The blocks of segments, which are read without page faults.
+    pub blocks_read: u64,
     pub records_read: u64,
 }
 
@@ -67,6 +71,11 @@ pub struct Cost {
 #[derive(Debug, Serialize)]
 pub struct Size {
     pub messages: u64,
+    /// The data directory of one core node.
+    pub disk_bytes: u64,
+    /// The bytes that this node reads to start, after a clean stop and after a kill.
+    pub start_read_bytes: u64,
+    pub start_after_kill_read_bytes: u64,
     /// Of 50 pages with 50 messages each.
     pub pages: Cost,
     pub ban: Cost,
@@ -78,6 +87,7 @@ pub struct Size {
 pub struct Report {
     pub small: Size,
     pub large: Size,
+    pub disk_bytes_per_added_message: u64,
     /// The thresholds that were missed.
     pub violations: Vec<String>,
 }
@@ -87,39 +97,50 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let variables = vec![("TOKIO_WORKER_THREADS", WORKERS.to_string())];
     let dir = orders.dir.join("growth");
     let system = System::with_variables(&orders.binary, &dir, orders.seed, SHAPE, variables).await?;
-    let mut run = Run {
-        api: Api::of(&ClusterFile::read(&system.cluster())?)?,
-        system,
-        random: StdRng::seed_from_u64(orders.seed),
-        head: 0,
-    };
-    run.api
-        .call(Method::PUT, "town", json!({"creator": "owner"}))
-        .await?;
-    for channel in 0..CHANNELS {
-        for name in [format!("old-{channel}"), format!("live-{channel}")] {
-            run.api
-                .call(Method::PUT, &format!("town/channels/{name}"), Value::Null)
-                .await?;
-        }
-    }
+    let api = Api::of(&ClusterFile::read(&system.cluster())?)?;
+    api.call(Method::PUT, "town", json!({"creator": "owner"})).await?;
+    let recent_ms = (SystemTime::now() - RECENT_AGE)
+        .duration_since(UNIX_EPOCH)?
+        .as_millis() as u64;
+    let mut recent = Backlog::create(&api, "live", CHANNELS, recent_ms, orders.seed).await?;
+    while recent.advance(&api, RECENT_MESSAGES).await? {}
+    let backlog = Backlog::create(&api, "old", CHANNELS, LONG_AGO_MS, orders.seed).await?;
+    let mut run = Run { system, api, backlog };
     let small = run.measure(orders.messages / 10).await?;
     let large = run.measure(orders.messages).await?;
     ensure!(
-        large.pages.major_faults > 0,
+        large.pages.read_bytes > 0,
         "no read was cold: is the directory on a tmpfs?"
     );
-    let violations = violations(&small, &large);
+    let added = large.disk_bytes.saturating_sub(small.disk_bytes) / (large.messages - small.messages);
+    let violations = violations(&small, &large, added);
     run.system.finish(violations.is_empty())?;
     Ok(Report {
         small,
         large,
+        disk_bytes_per_added_message: added,
         violations,
     })
 }
 
-fn violations(small: &Size, large: &Size) -> Vec<String> {
+fn violations(small: &Size, large: &Size, added_message_bytes: u64) -> Vec<String> {
     let mut violations = Vec::new();
+    if added_message_bytes > ADDED_MESSAGE_BYTES_MAX {
+        violations.push(format!("an added message takes {added_message_bytes} bytes"));
+    }
+    for (name, small, large) in [
+        ("a start", small.start_read_bytes, large.start_read_bytes),
+        (
+            "a start after a kill",
+            small.start_after_kill_read_bytes,
+            large.start_after_kill_read_bytes,
+        ),
+    ] {
+        let growth = large as f64 / small as f64;
+        if growth > START_GROWTH_MAX {
+            violations.push(format!("{name} has read {growth:.2} times the bytes"));
+        }
+    }
     if large.pages.read_bytes > PAGES * PAGE_BYTES_MAX {
         violations.push(format!(
             "a cold page has read {} bytes",
@@ -131,10 +152,10 @@ fn violations(small: &Size, large: &Size) -> Vec<String> {
         ("ban", large.ban),
         ("erasure", large.erasure),
     ] {
-        let (runtime, all) = (cost.runtime_major_faults, cost.major_faults);
+        let (runtime, all) = (cost.runtime_major_faults, cost.major_faults + cost.blocks_read);
         if runtime as f64 > RUNTIME_FAULTS_MAX * all as f64 {
             violations.push(format!(
-                "{name}: {runtime} of {all} major faults were on the runtime"
+                "{name}: {runtime} of {all} cold reads were major faults on the runtime"
             ));
         }
     }
@@ -148,17 +169,16 @@ fn violations(small: &Size, large: &Size) -> Vec<String> {
 struct Run {
     system: System,
     api: Api,
-    random: StdRng,
-    /// The number of messages in each imported channel.
-    head: u64,
+    backlog: Backlog,
 }
 
 impl Run {
     async fn measure(&mut self, messages: u64) -> Result<Size> {
-        while self.head * CHANNELS < messages {
-            self.import().await?;
-        }
-        progress(format_args!("{} messages are imported", self.head * CHANNELS));
+        while self.backlog.advance(&self.api, messages).await? {}
+        progress(format_args!("{} messages are imported", self.backlog.messages()));
+        let cores = self.system.observed().into_iter().take(CORES);
+        storage::settle(&Vec::from_iter(cores.map(|(_, address)| address.to_string()))).await?;
+        let disk_bytes = storage::disk_bytes(&self.system.data(1));
         let [banned, erased] = ["banned", "erased"].map(|name| format!("{name}-{messages}"));
         self.api
             .call(Method::POST, "town/members", json!({"users": [banned, erased]}))
@@ -171,15 +191,13 @@ impl Run {
                 .await?;
         }
 
+        self.system.kill_core(1)?;
+        let start_after_kill_read_bytes = self.start_cold()?;
+        self.system.stop_core(1)?;
+        let start_read_bytes = self.start_cold()?;
+
         let before = self.cold().await?;
-        for page in 0..PAGES {
-            let after = self.random.random_range(0..self.head);
-            let path = format!(
-                "town/channels/old-{}/messages?limit=50&after={after}",
-                page % CHANNELS
-            );
-            self.api.call(Method::GET, &path, Value::Null).await?;
-        }
+        self.backlog.read_pages(&self.api, PAGES).await?;
         let pages = self.since(before).await?;
 
         let before = self.cold().await?;
@@ -187,63 +205,42 @@ impl Run {
         self.api
             .call(Method::PUT, &format!("town/bans/{banned}"), ban)
             .await?;
-        self.until_done("groups/town/deletion").await?;
+        until_done(&self.api, "groups/town/deletion").await?;
         let ban = self.since(before).await?;
 
         let before = self.cold().await?;
         let path = format!("users/{erased}?messages=true");
         self.api.request(Method::DELETE, &path, Value::Null).await?;
-        self.until_done(&format!("users/{erased}/erasure")).await?;
+        until_done(&self.api, &format!("users/{erased}/erasure")).await?;
         Ok(Size {
-            messages: self.head * CHANNELS,
+            messages: self.backlog.messages(),
+            disk_bytes,
+            start_read_bytes,
+            start_after_kill_read_bytes,
             pages,
             ban,
             erasure: self.since(before).await?,
         })
     }
 
-    /// Imports one batch into each channel.
-    async fn import(&mut self) -> Result<()> {
-        let mut message = |seq: u64| {
-            let sender = format!("user-{}", self.random.random_range(0..SENDERS));
-            let text = "word ".repeat(self.random.random_range(1..94));
-            json!({"id": seq.to_string(), "at_ms": 1_500_000_000_000 + seq * 1_000, "sender": sender, "text": text})
-        };
-        let batch: Vec<Value> = (self.head..self.head + BATCH).map(&mut message).collect();
-        let body = json!({"after": self.head, "messages": batch});
-        for channel in 0..CHANNELS {
-            let path = format!("town/channels/old-{channel}/import");
-            self.api.call(Method::POST, &path, body.clone()).await?;
-        }
-        self.head += BATCH;
-        Ok(())
+    /// Starts core node 1 with none of its files in the page cache, and returns the bytes that it reads until it has caught up.
+    fn start_cold(&mut self) -> Result<u64> {
+        storage::evict(&self.system.data(1))?;
+        self.system.start_core(1)?;
+        blocking(|| self.system.await_whole())?;
+        storage::read_bytes(self.system.pid(Party::Core(1))?)
     }
 
     /// Restarts the core nodes, drops their stores from the page cache, and returns their counters.
     async fn cold(&mut self) -> Result<Cost> {
         (1..=CORES).try_for_each(|id| self.system.restart_core(id))?;
         blocking(|| self.system.await_whole())?;
-        for store in self.system.stores() {
-            let file = File::open(store.join("data/data.mdb"))?;
-            file.sync_data()?;
-            #[cfg(target_os = "linux")]
-            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
-        }
+        self.system
+            .stores()
+            .iter()
+            .try_for_each(|store| storage::evict(store))?;
         self.api = Api::of(&ClusterFile::read(&self.system.cluster())?)?;
         self.since(Cost::default()).await
-    }
-
-    async fn until_done(&self, path: &str) -> Result<()> {
-        let deadline = Instant::now() + 10 * PATIENCE;
-        loop {
-            let status: Value =
-                serde_json::from_str(&self.api.request(Method::GET, path, Value::Null).await?)?;
-            if status["done"] == true {
-                return Ok(());
-            }
-            ensure!(Instant::now() < deadline, "{path} is not done: {status}");
-            tokio::time::sleep(Duration::from_millis(250)).await;
-        }
     }
 
     /// The increase of the counters since `before`.
@@ -254,14 +251,13 @@ impl Run {
             read_bytes: increase(|cost| cost.read_bytes),
             major_faults: increase(|cost| cost.major_faults),
             runtime_major_faults: increase(|cost| cost.runtime_major_faults),
+            blocks_read: increase(|cost| cost.blocks_read),
             records_read: increase(|cost| cost.records_read),
         })
     }
 
     async fn counters(&self, id: usize) -> Result<Cost> {
         let pid = self.system.pid(Party::Core(id))?;
-        let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
-        let read_bytes = io.lines().find_map(|line| line.strip_prefix("read_bytes: "));
         let (_, metrics) = self
             .system
             .observe(id, "/metrics")
@@ -283,11 +279,13 @@ impl Run {
         threads.truncate(if id == 2 { 0 } else { WORKERS });
         let faults = |path: String| stat_field(&fs::read_to_string(path)?, STAT_MAJOR_FAULTS);
         let workers: u64 = threads.iter().map(|(.., faults)| faults).sum();
+        let metrics = Metrics(metrics);
         Ok(Cost {
-            read_bytes: read_bytes.context("the kernel does not count reads")?.parse()?,
+            read_bytes: storage::read_bytes(pid)?,
             major_faults: faults(format!("/proc/{pid}/stat"))?,
             runtime_major_faults: workers + faults(format!("/proc/{pid}/task/{pid}/stat"))?,
-            records_read: Metrics(metrics).count("throng_core_records_read_total")?,
+            blocks_read: metrics.count("throng_core_segment_block_reads_total")?,
+            records_read: metrics.count("throng_core_records_read_total")?,
         })
     }
 }

@@ -4,6 +4,7 @@
 //! They open a node's store only after the node has stopped.
 
 pub mod audit;
+mod backlog;
 pub mod catch_up;
 pub mod cleanup;
 pub mod clock;
@@ -22,6 +23,7 @@ pub mod ledger;
 pub mod linearizable;
 pub mod load;
 pub mod logs;
+pub mod migration;
 pub mod nodes;
 pub mod operate;
 pub mod phone;
@@ -33,9 +35,11 @@ pub mod raid;
 pub mod regions;
 mod relay;
 pub mod sdk;
+pub mod sealed_history;
 pub mod shard_loss;
 pub mod shards;
 pub mod status;
+mod storage;
 pub mod system;
 pub mod throttle;
 pub mod trace;

@@ -11,26 +11,14 @@ use anyhow::{Context, Result, anyhow};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::Serialize;
-use throng_cluster::catch_up;
-use throng_cluster::cleanup;
 use throng_cluster::crash::{self, Fault};
-use throng_cluster::devices;
-use throng_cluster::fallback;
-use throng_cluster::files;
-use throng_cluster::grey;
-use throng_cluster::growth;
-use throng_cluster::history;
-use throng_cluster::leader_kill;
-use throng_cluster::linearizable;
-use throng_cluster::operate;
-use throng_cluster::phone;
-use throng_cluster::planes;
-use throng_cluster::pools;
 use throng_cluster::process::Binary;
-use throng_cluster::raid;
 use throng_cluster::regions::{self, Phase};
-use throng_cluster::shard_loss;
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
+use throng_cluster::{
+    catch_up, cleanup, devices, fallback, files, grey, growth, history, leader_kill, linearizable, migration,
+    operate, phone, planes, pools, raid, sealed_history, shard_loss,
+};
 
 /// Fault tests with real processes: every acked write must be stored exactly once, and all replicas must agree.
 ///
@@ -93,8 +81,17 @@ enum Command {
     },
     /// Let a follower miss many messages while the other nodes restart; check that it installs no snapshot
     CatchUp(CatchUp),
-    /// Measure cold pages, a ban and an erasure at two sizes of the history; needs Linux
+    /// Measure the disk, starts, cold pages, a ban and an erasure at two sizes of the history; needs Linux
     Growth(Growth),
+    /// Measure backups, refills and deletions of a long, sealed history on one node; needs Linux
+    SealedHistory(SealedHistory),
+    /// Seal the data directory of each release while its nodes are killed; check that its answers stay the same
+    Migration {
+        /// Directory of the releases' archives, their answers and the scripts that query them
+        samples: PathBuf,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Stall and slow down disks, and cut single paths; check failover times, goodput, `ctl status` and the alerts
     Grey(Grey),
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
@@ -143,6 +140,21 @@ struct Growth {
     /// Number of messages at the larger size
     #[arg(long, default_value_t = 1_400_000, value_parser = clap::value_parser!(u32).range(100_000..))]
     messages: u32,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct SealedHistory {
+    /// Number of messages
+    #[arg(long, default_value_t = 1_400_000, value_parser = clap::value_parser!(u64).range(10_000..))]
+    messages: u64,
+    /// Go on with fewer messages if the import takes longer than this
+    #[arg(long)]
+    import_seconds: Option<u64>,
+    /// Steps to leave out
+    #[arg(long = "skip", value_name = "STEP", value_delimiter = ',')]
+    skipped: Vec<sealed_history::Step>,
     #[command(flatten)]
     common: Common,
 }
@@ -407,13 +419,11 @@ fn run(command: Command) -> Result<ExitCode> {
         }
         Command::CatchUp(args) => runtime.block_on(args.run()),
         Command::Growth(args) => runtime.block_on(args.run()),
+        Command::SealedHistory(args) => runtime.block_on(args.run()),
+        Command::Migration { samples, common } => runtime.block_on(migrate(samples, common)),
         Command::Grey(args) => runtime.block_on(args.run()),
         Command::Operate(args) => runtime.block_on(args.run()),
-        Command::Upgrade(args) => {
-            let (json, orders) = (args.common.json, args.orders()?);
-            let report = runtime.block_on(upgrade::run(&orders))?;
-            conclude(&report, json, report.holds(&orders.phases))
-        }
+        Command::Upgrade(args) => runtime.block_on(args.run()),
         Command::Released { commit } => print_binary(commit),
         Command::Devices(args) => runtime.block_on(args.run()),
         Command::Raid(args) => runtime.block_on(args.run()),
@@ -449,6 +459,12 @@ async fn check_linearizability(rounds: usize, judge: Option<PathBuf>, common: Co
     };
     let report = linearizable::run(&orders).await?;
     conclude(&report, common.json, report.holds(rounds))
+}
+
+async fn migrate(samples: PathBuf, common: Common) -> Result<ExitCode> {
+    let (binary, dir) = (common.binary()?, common.dir()?);
+    let report = migration::run(&migration::Orders { binary, samples, dir }).await?;
+    conclude(&report, common.json, report.violations.is_empty())
 }
 
 fn regions_orders(
@@ -489,6 +505,21 @@ impl Growth {
             dir: self.common.dir()?,
         };
         let report = growth::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
+    }
+}
+
+impl SealedHistory {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = sealed_history::Orders {
+            binary: self.common.binary()?,
+            messages: self.messages,
+            import_time_max: self.import_seconds.map(Duration::from_secs),
+            skipped: self.skipped,
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = sealed_history::run(&orders).await?;
         conclude(&report, self.common.json, report.violations.is_empty())
     }
 }
@@ -693,6 +724,12 @@ impl Deploy {
 }
 
 impl Upgrade {
+    async fn run(self) -> Result<ExitCode> {
+        let (json, orders) = (self.common.json, self.orders()?);
+        let report = upgrade::run(&orders).await?;
+        conclude(&report, json, report.holds(&orders.phases))
+    }
+
     fn orders(self) -> Result<upgrade::Orders> {
         let phases = some_or_all(self.phases, &upgrade::Phase::ALL);
         let python = self.python.or_else(|| {

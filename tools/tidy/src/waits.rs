@@ -209,10 +209,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "the time between two steps is a random input",
     ),
     (
-        "tests/cluster/src/growth.rs",
-        "polls the status of a ban and an erasure before a deadline",
-    ),
-    (
         "tests/cluster/src/grey/faults.rs",
         "the length of a fault, and the window in which goodput is measured",
     ),

@@ -68,6 +68,17 @@ impl Api {
         } else {
             body.to_string()
         };
+        self.send(method, path, body, key).await
+    }
+
+    /// Like [`Self::response`], for a body that is already JSON.
+    pub async fn send(
+        &self,
+        method: &Method,
+        path: &str,
+        body: String,
+        key: Option<u64>,
+    ) -> Result<Response<Vec<u8>>> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/v1/{path}", self.url))
