@@ -224,7 +224,9 @@ impl Capture {
         if self.tail.is_empty() {
             return Ok(());
         }
-        if self.memory_bytes < MEMORY_BYTES_MAX {
+        // On a simulated disk only the first item stays in memory, so that a short run takes both paths.
+        let is_simulated = matches!(self.spool, Spool::Memory);
+        if self.memory_bytes < if is_simulated { 1 } else { MEMORY_BYTES_MAX } {
             self.memory_bytes += self.tail.len();
             self.items.push(Item::Encoded(Bytes::copy_from_slice(&self.tail)));
         } else {

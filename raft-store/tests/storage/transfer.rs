@@ -393,8 +393,12 @@ async fn a_backup_of_sealed_history_has_no_removed_text_and_survives_compaction(
         .change((0..MESSAGES + 60).map(|number| (number, None)))
         .await;
     let mut sealer = replica.shard.reader.sealer();
+    let options = SealOptions {
+        seal_after: Duration::ZERO,
+        ..SealOptions::default()
+    };
     for _ in 0..3 {
-        sealer.step(&SealOptions::default(), 1_800_000_000_000).await;
+        sealer.step(&options, 1_800_000_000_000).await;
     }
     assert_eq!(sealer.status().segments, 0, "only the backup keeps the segments");
     stream.extend(read_rest(stalled).await);
