@@ -64,6 +64,8 @@ pub use dispatch::push::hosted::HostedPush;
 pub use limits::READY_LAG_MAX;
 pub use node::config::{CoreConfig, GroupLimitsTable, PeerConfig, Storage, TlsFiles};
 pub use node::error::CoreError;
+#[doc(hidden)]
+pub use node::recover::recover_on;
 pub use node::recover::{
     RecoverySummary, ShardGaps, dangling_references, preview_recovery, recover, recover_with, summarize_store,
 };
@@ -76,11 +78,19 @@ pub use settings::{
     SearchEngine, SearchSettings, StorageSettings, Timings,
 };
 pub use shard::replica::Progress;
+#[doc(hidden)]
+pub use throng_raft_store::compact;
+#[doc(hidden)]
+pub use throng_raft_store::{rebuild::extract_store, store::segments::SEGMENTS_DIR};
 pub use throng_raft_store::rebuild::{RecoverOptions, ShardBackup};
 pub use throng_raft_store::{
     BackupDir, BackupReader, ClosedStore, CorruptionKind, OpenError, StoreSummary, is_store, verify,
 };
 pub use throng_raft_store::{Contents, Merge, missing_wal, verify_contents, verify_without_wal};
 #[doc(hidden)]
+pub use throng_raft_store::{backup::parts as backup_parts, store::block, transfer};
+#[doc(hidden)]
 pub use throng_state::rebuild::dangling::DanglingRefs;
 pub use throng_state::rebuild::incarnation::ClockError;
+#[doc(hidden)]
+pub use throng_state::rebuild::spread::NODES_MIN as SPLIT_NODES_MIN;

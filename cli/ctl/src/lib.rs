@@ -5,8 +5,10 @@ mod api;
 mod api_key;
 mod app;
 mod backup;
+mod backups;
 mod bulk;
 mod certs;
+mod compact;
 mod edge;
 mod events;
 mod fetch;
@@ -21,6 +23,7 @@ mod members;
 mod node;
 mod pools;
 mod push;
+mod repository;
 mod roles;
 mod s3;
 mod search;
@@ -64,10 +67,15 @@ pub enum CtlCommand {
     Upgrade(upgrade::UpgradeArgs),
     /// Back up a running cluster to a directory or an S3-compatible store
     Backup(backup::BackupArgs),
-    /// Download a backup from an S3-compatible store and verify it
+    /// List, verify or prune the incremental backups in a repository
+    #[command(subcommand)]
+    Backups(backups::BackupsCommand),
+    /// Download a backup from an S3-compatible store or a repository of incremental backups, and verify it
     Fetch(fetch::FetchArgs),
     /// Check the integrity of a backup or of a stopped node's data, or compare the replicas of a running cluster
     Verify(verify::VerifyArgs),
+    /// Shrink the LMDB file of a stopped core node, and drop the deleted bytes in it
+    Compact(compact::CompactArgs),
     /// Recover shards that have lost their quorum (--shard), or the whole cluster from a backup or a surviving core node
     Recover(nodes::RecoverArgs),
     /// Check the store of attachments, or let a restored cluster delete from it
@@ -135,8 +143,10 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Pools(command) => pools::run(command).await,
         CtlCommand::Upgrade(args) => upgrade::run(args).await,
         CtlCommand::Backup(args) => backup::run(args).await,
+        CtlCommand::Backups(command) => backups::run(command).await,
         CtlCommand::Fetch(args) => fetch::run(args).await,
         CtlCommand::Verify(args) => verify::run(&args).await,
+        CtlCommand::Compact(args) => compact::run(&args),
         CtlCommand::Recover(args) => nodes::recover::run(args).await,
         CtlCommand::Files(command) => files::run(command).await,
         CtlCommand::Search(args) => search::run(args).await,
