@@ -205,15 +205,34 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space"
           description: "Free space or enlarge the disk. The node stops serving when it is full."
+      # Segments are outside the memory map. An older release has none, and exports only the size of the whole store.
       - alert: ThrongStoreNearlyFull
         expr: |-
-          throng_core_store_size_bytes / throng_core_store_size_max_bytes > 0.8
+          (throng_core_store_map_used_bytes or throng_core_store_size_bytes) / throng_core_store_size_max_bytes > 0.8
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "the store of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its size limit"
-          description: "Raise storage.map_bytes if it is set, and restart the node. It stops serving when the store reaches the limit."
+          description: "Raise storage.map_bytes if it is set and restart the node, or shrink the store with throng ctl compact. The node stops serving when the store reaches the limit."
+      - alert: ThrongSealingFailing
+        expr: |-
+          increase(throng_core_sealing_errors_total[10m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to write segments"
+          description: "Fix the error in the node's log, which is usually a full disk. No data is lost, but the store grows faster, and removed text stays in the segments."
+      - alert: ThrongSegmentPurgeOverdue
+        expr: |-
+          throng_core_segment_purge_overdue_seconds > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "removed text has stayed in the segments of {{ $labels.instance }} for {{ $value | humanizeDuration }} too long"
+          description: "Wait for a backup or refill of this node to end. Otherwise check its log for sealing errors, or raise storage.seal_bytes_per_second."
       - alert: ThrongBackupOld
         expr: |-
           time() - (max by (job) (throng_core_last_backup_timestamp_seconds) > 0) > 26 * 3600

@@ -65,3 +65,21 @@ tests:
       - expr: sum by (job) (ALERTS{alertname="ThrongFileStoreUnsafe",alertstate="firing"})
         eval_time: 2m
         exp_samples: [{labels: '{job="unsafe"}', value: 1}]
+  - name: segments do not fill the map, and one failed step of sealing raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'throng_core_store_size_bytes{instance="sealed"}', values: 500x30}
+      - {series: 'throng_core_store_map_used_bytes{instance="sealed"}', values: 10x30}
+      - {series: 'throng_core_store_size_max_bytes{instance="sealed"}', values: 100x30}
+      - {series: 'throng_core_store_size_bytes{instance="older"}', values: 90x30}
+      - {series: 'throng_core_store_size_max_bytes{instance="older"}', values: 100x30}
+      - {series: 'throng_core_sealing_errors_total{instance="failing"}', values: 0+1x30}
+      - {series: 'throng_core_sealing_errors_total{instance="once"}', values: 0 1x29}
+      - {series: 'throng_core_segment_purge_overdue_seconds{instance="late"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ThrongStoreNearlyFull",instance="older"}', value: 1}
+          - {labels: '{alertname="ThrongSealingFailing",instance="failing"}', value: 1}
+          - {labels: '{alertname="ThrongSegmentPurgeOverdue",instance="late"}', value: 1}

@@ -35,6 +35,12 @@ pub struct ProcessInfo {
     pub recently_shed: Vec<RecentlyShed>,
     #[doc(hidden)]
     pub symptoms: Vec<Symptom>,
+    /// The share of its memory map that a core node's LMDB file takes.
+    #[doc(hidden)]
+    pub map_used_percent: Option<u8>,
+    /// How long removed text has stayed in a core node's segments beyond its deadline.
+    #[doc(hidden)]
+    pub purge_overdue: Duration,
 }
 
 /// A partial failure that a process observes now.
@@ -100,6 +106,8 @@ impl ProcessInfo {
                 count: series.value.parse().ok()?,
             })
         };
+        let number = |name| with_suffix(name).find_map(|series| series.value.parse::<u64>().ok());
+        let map = number("throng_core_store_map_used_bytes").zip(number("throng_core_store_size_max_bytes"));
         Self {
             heard: true,
             edge: label("edge"),
@@ -114,6 +122,11 @@ impl ProcessInfo {
                 .collect(),
             recently_shed: with_suffix("_recently_shed_requests").filter_map(shed).collect(),
             symptoms: series.iter().filter_map(symptom).collect(),
+            map_used_percent: map
+                .and_then(|(used, max)| used.saturating_mul(100).checked_div(max)?.try_into().ok()),
+            purge_overdue: Duration::from_secs(
+                number("throng_core_segment_purge_overdue_seconds").unwrap_or(0),
+            ),
         }
     }
 }

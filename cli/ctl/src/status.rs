@@ -3,6 +3,7 @@
 mod overload;
 mod safety;
 mod sizes;
+mod storage;
 mod symptoms;
 
 use std::collections::BTreeMap;
@@ -55,6 +56,8 @@ struct ShardLine {
     applied: u64,
     /// `None` if the node does not report it.
     bytes: Option<u64>,
+    /// The progress in percent, while the replica seals a backlog of old history.
+    sealing_percent: Option<u8>,
     failed: Option<String>,
     /// Whether `failed` describes a waiting replica rather than a stopped one.
     #[serde(skip)]
@@ -112,7 +115,8 @@ struct Status {
     unavailable_shards: Vec<u32>,
     /// The unavailable shards by plane and pool, once the cluster has a replication factor.
     outages: Vec<serde_json::Value>,
-    /// Drains, full pools, late channels, unclaimed files, and placements that defeat zones, planes or pools. They do not affect the exit code.
+    /// Drains, full pools, late channels, unclaimed files, storage risks, and placements that defeat zones, planes or pools. They do not
+    /// affect the exit code.
     warnings: Vec<String>,
     #[serde(flatten)]
     safety: Safety,
@@ -199,6 +203,7 @@ fn status(
             last_log: shard.last_log,
             applied: shard.applied,
             bytes: overview.and_then(|overview| overview.shard_bytes.get(&shard.shard).copied()),
+            sealing_percent: overview.and_then(|overview| overview.sealing.get(&shard.shard).copied()),
             failed: shard.failed.clone(),
             waits: shard.waiting_for().is_some(),
         })
@@ -223,6 +228,11 @@ fn status(
         warnings: warnings
             .map(|warning| warning.to_string())
             .chain(late_channels)
+            .chain(
+                view.cores
+                    .iter()
+                    .flat_map(|core| storage::warnings(&core.name, &core.about)),
+            )
             .collect(),
         safety: Safety::new(view, model),
         level: view.cores.iter().filter_map(|core| core.about.level).max(),
@@ -345,6 +355,9 @@ fn text(view: &ClusterView, model: &Model, status: &Status, is_recovered: bool, 
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
     }
     lines.extend(sizes::lines(&model.report));
+    let progress = |line: &ShardLine| Some((line.node, line.shard, line.sealing_percent?));
+    let sealing: Vec<_> = status.shards.iter().filter_map(progress).collect();
+    lines.extend(storage::sealing_lines(&sealing));
     lines.extend(status.safety.lines(model, is_recovered));
     let identity = status.cluster_id.as_ref().zip(status.incarnation);
     lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));

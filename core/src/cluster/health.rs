@@ -258,6 +258,11 @@ impl Cluster {
         overview.disk_latency_ms = u64::try_from(self.disk_delay().recent.as_millis()).unwrap_or(u64::MAX);
         overview.unreachable = self.unreachable_peers();
         overview.shard_bytes = self.local_sizes().bytes;
+        for (shard, sealer) in &*self.shards.store().metrics().sealing.replicas.lock() {
+            overview
+                .sealing
+                .extend(sealer.progress.map(|percent| (*shard, percent)));
+        }
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
             .and_then(|meta| meta.read_blocking(query::erasure_jobs).ok())

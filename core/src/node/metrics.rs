@@ -2,6 +2,7 @@
 //! that all processes share.
 
 pub(super) mod placement;
+mod sealing;
 mod storage;
 mod traffic;
 mod webhooks;
@@ -26,6 +27,7 @@ use throng_transport::{CertificateExpiry, PathStats};
 use crate::counters::{Counters, Labels};
 use crate::node::readiness::Readiness;
 use crate::shard::replica::{Replica, ReplicaGauges};
+use sealing::SealingMetrics;
 use storage::StorageMetrics;
 use traffic::TrafficMetrics;
 use webhooks::WebhookMetrics;
@@ -44,6 +46,7 @@ metrics! {
         traffic: TrafficMetrics = nested,
         store: StoreCounts = nested,
         pub storage: StorageMetrics = nested,
+        sealing: SealingMetrics = nested,
         pub webhooks: WebhookMetrics = nested,
         /// The replicas of the last scrape.
         exported_shards: parking_lot::Mutex<BTreeSet<ShardId>>,
@@ -184,6 +187,8 @@ impl Metrics {
         let elapsed = Duration::from_micros(metrics.commit_micros.load(Ordering::Relaxed));
         let seconds = elapsed.as_secs_f64().to_bits();
         store.seconds.inner().store(seconds, Ordering::Relaxed);
+        self.storage.observe_space(*metrics.space.lock());
+        self.sealing.observe(metrics);
     }
 
     /// Sets the labels of the two info metrics.

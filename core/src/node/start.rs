@@ -223,8 +223,6 @@ impl CoreNode {
         if let Some(listener) = observe {
             let metrics = Metrics::new(self.cluster.counters().clone());
             metrics.identify(config.id, config.leaders.regions.get(&config.id));
-            let space = *self.cluster.shards.store().metrics().space.lock();
-            metrics.storage.set_limit(space.map_or(0, |space| space.map));
             let mut registry = metrics.registry();
             registry.register_collector(Box::new(PlacementMetrics(cluster())));
             let sources = HttpSources {

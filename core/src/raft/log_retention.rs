@@ -54,7 +54,7 @@ impl LogLimits {
     pub fn new(storage: &StorageSettings, space: Option<StoreSpace>) -> Self {
         let default = StorageSettings::default();
         let affordable = space.map_or(u64::MAX, |space| space.free / LOG_FREE_SPACE_DIVISOR);
-        let grown = space.map_or(0, |space| space.used / LOG_STORE_DIVISOR);
+        let grown = space.map_or(0, |space| (space.used + space.segments) / LOG_STORE_DIVISOR);
         let held = match storage.log_hold_max_bytes == default.log_hold_max_bytes {
             true => storage.log_hold_max_bytes.max(grown.min(affordable)),
             false => storage.log_hold_max_bytes,
@@ -111,8 +111,13 @@ mod tests {
     fn limits(used: u64, free: u64, change: impl FnOnce(&mut StorageSettings)) -> (Option<u64>, u64) {
         let mut storage = StorageSettings::default();
         change(&mut storage);
-        let map = u64::MAX;
-        let limits = LogLimits::new(&storage, Some(StoreSpace { used, free, map }));
+        let space = StoreSpace {
+            used: used / 4,
+            segments: used - used / 4,
+            free,
+            map: u64::MAX,
+        };
+        let limits = LogLimits::new(&storage, Some(space));
         (limits.lagging, limits.held)
     }
 

@@ -10,6 +10,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 use throng_protocol::cluster::{ClusterVersions, PeerId};
 use throng_protocol::ids::{EdgeId, NodeId};
+use throng_protocol::model::ClusterVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{is_finished, name, show, with_known_edges};
@@ -21,6 +22,9 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polling interval during that wait. It is much shorter than an election.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+const SEALING_NOTE: &str = "The core nodes now seal old history into compressed segments in the background; `throng ctl status` shows the \
+                            progress. Afterwards, `throng ctl compact` returns the disk space (docs/operate/upgrade.md#4-shrink-the-stores).";
 
 /// The arguments of `throng ctl upgrade finish`.
 #[derive(Debug, Clone, Args)]
@@ -87,6 +91,7 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
         .await;
         output::note(report.map_err(with_retry_hint)?);
     }
+    let level_before = versions.level;
     let versions = admin.finish_upgrade(excluded, cores).await?;
     admin.try_update_file(&args.cluster, |_| ());
     let versions = if is_finished(&versions) {
@@ -94,7 +99,11 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
     } else {
         versions
     };
-    Ok(show(&versions, args.json))
+    let exit = show(&versions, args.json);
+    if (level_before + 1..=versions.level).contains(&ClusterVersion::V5.number()) {
+        output::note(SEALING_NOTE);
+    }
+    Ok(exit)
 }
 
 /// Refuses to give up on a node that the cluster never had.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use prometheus_client::metrics::gauge::Gauge;
+use throng_raft_store::StoreSpace;
 use throng_transport::metrics::metrics;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -20,9 +21,11 @@ const DISK_MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
 metrics! {
     #[derive(Debug, Clone, Default)]
     pub(in crate::node) struct StorageMetrics {
-        /// Size of the store's files, including the WAL.
+        /// Size of the store's files, including the WAL and the segments.
         store_bytes: Gauge = "store_size_bytes",
-        /// Size at which the store is full, even if the disk is not.
+        /// Size of the store's LMDB file, including its free pages.
+        map_used: Gauge = "store_map_used_bytes",
+        /// Size of the LMDB file at which the store is full, even if the disk is not.
         store_bytes_max: Gauge = "store_size_max_bytes",
         /// Space available to this process on the store's file system.
         disk_free: Gauge = "disk_free_bytes",
@@ -41,7 +44,7 @@ metrics! {
     }
 }
 
-fn set(gauge: &Gauge, value: u64) {
+pub(super) fn set(gauge: &Gauge, value: u64) {
     gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
 }
 
@@ -58,9 +61,10 @@ fn bytes_below(dir: &Path) -> io::Result<u64> {
 }
 
 impl StorageMetrics {
-    /// Sets the size at which the store is full.
-    pub fn set_limit(&self, bytes: u64) {
-        set(&self.store_bytes_max, bytes);
+    /// Sets the size of the LMDB file, and the size at which it is full.
+    pub fn observe_space(&self, space: Option<StoreSpace>) {
+        set(&self.map_used, space.map_or(0, |space| space.used));
+        set(&self.store_bytes_max, space.map_or(0, |space| space.map));
     }
 
     /// Measures the store's directory and its file system, unless the disk hangs.
