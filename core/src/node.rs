@@ -331,6 +331,12 @@ impl CoreNode {
         self.cluster.shards.store().wait_corrupt().await
     }
 
+    /// Like [`Self::damaged`], but records nothing, so that the store is intact again once a lost file is put back.
+    #[doc(hidden)]
+    pub async fn first_corruption(&self) -> String {
+        self.cluster.shards.store().first_corruption().await
+    }
+
     /// Waits until the node has stopped, by a drain or by [`Self::stop`].
     pub async fn wait(&self) {
         self.stopped.cancelled().await;

@@ -117,8 +117,8 @@ impl fmt::Display for StoreCheck {
             ),
             (corruption, _) => write!(
                 f,
-                "{store} is corrupt: {}\n  Do not start a node on it. Rebuild the node by starting it on an empty data directory, or take \
-                 a new backup.",
+                "{store} is corrupt: {}\n  Do not start a node on it. Rebuild a node with healthy peers by starting it on an empty data \
+                 directory; without peers, keep the store and restore a backup. Replace a corrupt backup with a new one.",
                 corruption.as_deref().unwrap_or("it cannot be read")
             ),
         }

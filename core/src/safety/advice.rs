@@ -10,6 +10,9 @@ use throng_protocol::placement::{ClusterMap, META_SHARD};
 
 use super::{Fault, Model, is_majority, names};
 
+const RESTORE_BACKUP: &str = "stop all core nodes, move their stores aside and keep them, and restore a backup with \
+                              `throng ctl recover --copy BACKUP` (docs/operate/backup.md#restore-a-backup)";
+
 /// An operator's next step. `core/src/cluster/membership/advice_tests.rs` follows each kind, or names the test that does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
@@ -45,6 +48,8 @@ pub enum Advice {
     BackUpAndRestore { is_partial: bool },
     /// Recover a cluster from the store of one node, which has every shard.
     RecoverNode(Option<NodeId>),
+    /// Restore the cluster from a backup, because the only node with data has lost a replica.
+    RestoreBackup,
     /// The observer's map is missing or may be outdated, so `ctl status` must choose the recovery.
     AskStatus,
 }
@@ -142,6 +147,7 @@ impl fmt::Display for Advice {
             }
             Self::BackUpAndRestore { is_partial } => f.write_str(&back_up_and_restore(*is_partial)),
             Self::RecoverNode(node) => f.write_str(&recover_node(*node)),
+            Self::RestoreBackup => f.write_str(RESTORE_BACKUP),
             Self::AskStatus => f.write_str(
                 "run `throng ctl status` before you stop any node: it names the recovery that fits",
             ),
@@ -230,6 +236,12 @@ impl Model {
             )
     }
 
+    /// Whether a replica of a node has stopped, other than by a halt, which leaves the data intact.
+    fn has_stopped_replica(&self, node: NodeId) -> bool {
+        let is_stopped = |shard| self.fault(node, shard) == Some(Fault::Stopped);
+        self.state(node) != NodeState::Halted && self.shards().any(is_stopped)
+    }
+
     /// The voters of a shard whose replica is unreachable or unusable.
     pub fn lost_voters(&self, shard: ShardId) -> Vec<NodeId> {
         let voters = self.voters(shard).iter().copied();
@@ -289,6 +301,7 @@ impl Model {
                 lost: lost.iter().copied().collect(),
                 shards: shards.clone(),
             },
+            Advice::RecoverNode(Some(node)) if self.has_stopped_replica(node) => Advice::RestoreBackup,
             Advice::RecoverNode(node) if is_complete => Advice::RecoverNode(node),
             _ => Advice::BackUpAndRestore {
                 is_partial: lacks(&|node, shard| {

@@ -46,6 +46,10 @@ const NO_WAL_HINT: &str = "put the files `journal-*` back; if they are lost, `th
 const NO_WAL_OR_PEERS_HINT: &str = "put the files `journal-*` back. If they are lost, `throng ctl status` names the recovery that fits; \
                                      if no node serves, stop all and run `throng ctl recover` with --fill-from for each other store";
 
+/// The remedy for damage that no other replica can repair.
+const RESTORE_HINT: &str = "the damaged files are kept. Put an intact copy of a damaged segment back and restart the node, or restore a \
+                            backup with `throng ctl recover --copy`";
+
 /// The store size in bytes above which the check takes seconds, and is therefore logged.
 const LARGE_STORE_BYTES: u64 = 1_000_000_000;
 
@@ -180,6 +184,13 @@ fn is_single_node(file: &CoreFile) -> bool {
 /// this node. Returns the damage; the node must then be restarted. Until then, only the replicas with corrupt records stop. Never returns
 /// if `storage.check` is off or the node has no peers.
 pub async fn await_repair(file: &CoreFile, node: &CoreNode, known_corruption: Option<String>) -> String {
+    if is_single_node(file) {
+        let damage = node.first_corruption().await;
+        tracing::error!(
+            damage,
+            "no other core node has the data of this damaged store: {RESTORE_HINT}"
+        );
+    }
     if !file.settings.storage.check || is_single_node(file) {
         return std::future::pending().await;
     }
@@ -191,7 +202,15 @@ pub async fn await_repair(file: &CoreFile, node: &CoreNode, known_corruption: Op
     let Ok(Ok(peer_client)) = tokio::task::spawn_blocking(move || PeerClient::new(&config)).await else {
         return std::future::pending().await;
     };
+    let mut is_logged = false;
     while query_blocker(file, &peer_client).await.is_some() {
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::error!(
+                damage = reason,
+                "this node keeps its damaged store until the other core nodes can serve without it. If no other replica has the data, \
+                 restore a backup: `throng ctl status` names the recovery that fits"
+            );
+        }
         sleep(POLL_INTERVAL).await;
     }
     reason

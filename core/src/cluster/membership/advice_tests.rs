@@ -205,6 +205,7 @@ impl World {
             | Advice::AskStatus => {
                 panic!("tests/cluster/e2e/advice.rs follows {advice:?}")
             }
+            Advice::RestoreBackup => panic!("tests/cluster/e2e/segments.rs follows {advice:?}"),
         }
     }
 }
