@@ -142,6 +142,21 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "tests/cluster/e2e/backup.rs, with a store on this machine",
     ),
     (
+        "docs/operate/backup.md",
+        "--incremental",
+        "tests/cluster/e2e/backup.rs, with a store on this machine",
+    ),
+    (
+        "docs/operate/sizing.md",
+        "throng ctl compact",
+        "tests/cluster/e2e/segments.rs, on a stopped node",
+    ),
+    (
+        "docs/operate/upgrade.md",
+        "throng ctl compact",
+        "tests/cluster/e2e/segments.rs, without systemd",
+    ),
+    (
         "docs/operate/install.md",
         "deploy/package.sh",
         "tests/cluster/e2e/package.rs, with the binary under test",
