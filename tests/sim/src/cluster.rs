@@ -20,6 +20,7 @@ use throng_protocol::ids::{EdgeId, NodeId, Region, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::DataPlane;
 use throng_raft_store::sim_disk::Image;
+use throng_raft_store::store::segments::SEGMENTS_DIR;
 use throng_raft_store::{NodeStore, SimDisk};
 use throng_state::limits::Bounds;
 use throng_transport::cluster::node_name;
@@ -29,6 +30,7 @@ use crate::carrier::{Role, SimCarrier};
 use crate::cpu::Cpu;
 use crate::host::Host;
 use crate::net::{Network, Us};
+use crate::sealing::{self, Damage};
 
 /// The number of core nodes.
 pub const CORES: u8 = 3;
@@ -93,6 +95,10 @@ pub struct Core {
     pub zone: Option<Region>,
     /// Overrides the setting `grant_lifetime_seconds`. A change takes effect at the node's next start.
     pub grant_lifetime_s: Option<u32>,
+    /// Overrides the setting `storage.seal_after_seconds`. A change takes effect at the node's next start.
+    pub(crate) seal_after_s: Option<u64>,
+    /// Whether the segments on its disk were damaged on purpose, so that the disk cannot be dumped.
+    pub(crate) is_damaged: bool,
     /// The only plane that it holds; `None` for all.
     pub plane: Option<DataPlane>,
     /// The cluster version at which it founds the cluster.
@@ -159,6 +165,8 @@ impl Core {
             guest: None,
             zone: None,
             grant_lifetime_s: None,
+            seal_after_s: sealing::age_s(seed, id),
+            is_damaged: false,
             plane: None,
             initial_level: crate::levels::initial(seed).number(),
             sweep_every: SWEEP_EVERY,
@@ -215,6 +223,14 @@ impl Core {
         settings.planes = self.plane.map(|plane| vec![plane]);
         if let Some(seconds) = self.grant_lifetime_s {
             settings.grant_lifetime_seconds = seconds;
+        }
+        if let Some(seconds) = self.seal_after_s {
+            settings.storage.seal_after_seconds = seconds;
+            settings.storage.segment_purge_seconds = sealing::PURGE_S;
+            // Damage is left for a query to find.
+            if !self.is_damaged {
+                settings.storage.scrub_interval_seconds = sealing::SCRUB_S;
+            }
         }
         settings.initial_level = Some(self.initial_level);
         // Short enough to race sends that a fault delays.
@@ -287,7 +303,13 @@ impl Core {
     pub fn lose_disk(&mut self, seed: u64) {
         self.disk = SimDisk::new(seed);
         self.lost += 1;
-        (self.is_restored, self.has_declared_stale) = (false, false);
+        (self.is_restored, self.has_declared_stale, self.is_damaged) = (false, false, false);
+    }
+
+    /// Damages all segments on the disk of a stopped node.
+    pub(crate) fn damage_segments(&mut self, seed: u64, damage: Damage) {
+        self.disk = SimDisk::with_image(seed, sealing::damaged(&self.disk.durable(), damage));
+        self.is_damaged = true;
     }
 
     /// Replaces the disk of a stopped node with a snapshot.
@@ -344,6 +366,18 @@ impl Core {
             Slot::Starting => Some("it is not running".to_owned()),
             Slot::Failed(reason) => Some(reason.clone()),
         }
+    }
+
+    /// The replicas that have halted because of a segment, each with the reason.
+    pub(crate) fn segment_failures(&self) -> Vec<(ShardId, String)> {
+        let Slot::Running(node) = &*self.node.lock() else {
+            return Vec::new();
+        };
+        let shards = self.host.ask(|| node.status()).shards.into_iter();
+        let failures = shards.filter_map(|shard| Some((shard.shard, shard.failed?)));
+        failures
+            .filter(|(_, reason)| reason.contains(SEGMENTS_DIR))
+            .collect()
     }
 
     /// Whether it failed to start or one of its replicas has failed, which only a restart fixes. False if it has halted as stale.

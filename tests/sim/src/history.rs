@@ -541,6 +541,11 @@ pub enum What {
         shard: ShardId,
         index: u64,
     },
+    /// The leader of a channel's shard has sealed the channel's entries up to here.
+    Sealed {
+        channel: Channel,
+        upto: Seq,
+    },
     /// A host's wall clock jumped.
     Clock {
         jump_ms: i64,

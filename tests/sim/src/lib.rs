@@ -42,6 +42,7 @@ pub mod run;
 pub mod runner;
 pub mod scan;
 pub mod scenario;
+mod sealing;
 pub mod setup;
 pub mod simulation;
 mod stale;

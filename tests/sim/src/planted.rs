@@ -107,6 +107,8 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("returning_replica_keeps_id", "scale_out"),
     mistake("ring_serves_behind_fence", "fence_reads"),
     drilled("roles_outlive_membership", "change_rights", "rights"),
+    mistake("sealed_delete_lost", "replicas"),
+    drilled("segment_deleted_early", "durable", "sealed_changes"),
     mistake("setting_outlives_group", "notifications"),
     mistake("shard_formed_twice", "scale_out"),
     mistake("signal_told_twice", "signals"),

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rand::Rng as _;
 use throng_protocol::cluster::NewNode;
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{NodeId, Seq, ShardId};
 use tokio::sync::oneshot;
 
 use crate::clients::Device;
@@ -16,14 +16,14 @@ use crate::dumps::Dump;
 use crate::exchange::{self, Exchange, Step};
 use crate::faults::Faults;
 use crate::grey::{self, GreyFault};
-use crate::history::{Client, Host as Where, Phase, What};
+use crate::history::{Channel, Client, Host as Where, Phase, What};
 use crate::host::Host;
 use crate::net::{Conditions, Network, Us};
 use crate::rate_limits::{self, Rollout};
 use crate::recorder::Recorder;
 use crate::rng::stream;
 use crate::run::Run;
-use crate::{levels, scan, setup, stale, world};
+use crate::{levels, scan, sealing, setup, stale, world};
 
 /// The duration of one scheduling step ("window"), which is also the network's minimum delay.
 pub(crate) const WINDOW: Us = 5_000;
@@ -44,6 +44,10 @@ const PERSIST_MAX: Us = 2_500_000;
 const FLUSH_MAX: Us = 8_000_000;
 /// The interval at which leaders and Raft progress are polled.
 const LOOK: Us = 20_000;
+/// The interval at which disks are searched for sealed entries and for removed text.
+const LOOK_AT_SEGMENTS: Us = 250_000;
+/// The time limit for removed text to leave the segments, including the flushes and the sealer's pauses around [`sealing::PURGE_S`].
+const PURGE_MAX: Us = 12_000_000;
 
 /// A run in progress.
 #[derive(Debug)]
@@ -68,6 +72,8 @@ pub struct Simulation {
     recording: bool,
     leaders: BTreeMap<(ShardId, u64), u8>,
     seen: BTreeMap<(u8, ShardId), (u64, u64)>,
+    /// The last sealed entry of each channel that the history has.
+    sealed: BTreeMap<Channel, Seq>,
     dumps: Vec<Dump>,
     broken: Option<String>,
 }
@@ -138,6 +144,7 @@ impl Simulation {
             recording: false,
             leaders: BTreeMap::new(),
             seen: BTreeMap::new(),
+            sealed: BTreeMap::new(),
             dumps: Vec::new(),
             broken: None,
             net,
@@ -237,6 +244,16 @@ impl Simulation {
     /// Runs for [`QUIET`], and then while the replicas' applied indexes differ in memory or on disk. Background work, such as a leader
     /// transfer, may commit an entry at any time, so each applied entry restarts [`PERSIST_MAX`], up to [`FLUSH_MAX`] in all.
     pub(crate) fn flush(&mut self) {
+        self.persist();
+        match self.await_purge() {
+            Ok(false) => {}
+            Ok(true) => self.persist(),
+            Err(reason) => self.broken = self.broken.take().or(Some(reason)),
+        }
+        self.record(Where::World, What::Phase(Phase::Scan));
+    }
+
+    fn persist(&mut self) {
         let began = self.now;
         while self.now < began + QUIET {
             self.window();
@@ -249,7 +266,22 @@ impl Simulation {
             }
             self.window();
         }
-        self.record(Where::World, What::Phase(Phase::Scan));
+    }
+
+    /// Runs until the segments of the running nodes have lost the removed text that they hold now, and returns whether there was any.
+    /// Fails after [`PURGE_MAX`].
+    pub(crate) fn await_purge(&mut self) -> Result<bool, String> {
+        let (began, mut waiting) = (self.now, sealing::removed_entries(&self.cores));
+        while let Some((node, shard, key)) = waiting.first() {
+            if self.now >= began + PURGE_MAX {
+                return Err(format!(
+                    "a segment of shard {shard} on node {node} keeps the removed entry {key:02x?}"
+                ));
+            }
+            (0..LOOK_AT_SEGMENTS / WINDOW).for_each(|_| self.window());
+            waiting = &waiting & &sealing::removed_entries(&self.cores);
+        }
+        Ok(self.now > began)
     }
 
     fn set_up(&mut self) -> Result<(), String> {
@@ -343,6 +375,9 @@ impl Simulation {
             self.look();
             stale::resync(self);
         }
+        if self.now.is_multiple_of(LOOK_AT_SEGMENTS) && !self.devices.is_empty() {
+            self.look_at_segments();
+        }
     }
 
     /// All hosts: core nodes, edges, devices, and last the operator's.
@@ -389,6 +424,20 @@ impl Simulation {
                 if now.1 > before.1 {
                     let index = now.1;
                     self.record(Where::Core(node), What::Installed { shard, index });
+                }
+            }
+        }
+    }
+
+    /// Records how far the leaders have sealed each channel.
+    fn look_at_segments(&mut self) {
+        for core in self.cores.iter().filter(|core| core.seal_after_s.is_some()) {
+            for progress in core.progress().iter().filter(|progress| progress.leads.is_some()) {
+                for (channel, upto) in sealing::last_sealed(&core.disk.durable(), progress.shard) {
+                    if self.sealed.get(&channel) < Some(&upto) {
+                        self.sealed.insert(channel, upto);
+                        self.record(Where::Core(core.id), What::Sealed { channel, upto });
+                    }
                 }
             }
         }
@@ -468,12 +517,23 @@ impl Simulation {
 
     /// Kills a core node.
     pub fn crash_core(&mut self, place: usize) {
-        let id = self.cores[place].id;
+        let (id, lost) = (self.cores[place].id, self.cores[place].lost);
+        let failures = self.cores[place].segment_failures();
         self.cores[place].crash();
         let event = self.recorder.events();
-        let durable = self.cores[place].disk.durable();
-        self.dumps
-            .extend(Dump::all(event, (id, self.cores[place].lost), &*durable));
+        if !self.cores[place].is_damaged {
+            let durable = self.cores[place].disk.durable();
+            self.dumps.extend(Dump::all(event, (id, lost), &*durable));
+            // The restart would hide that a reader has missed a segment.
+            self.dumps
+                .extend(failures.into_iter().map(|(shard, reason)| Dump {
+                    event,
+                    node: id,
+                    lost,
+                    shard,
+                    found: Err(reason),
+                }));
+        }
         self.seen.retain(|(node, _), _| *node != id);
         self.record(Where::Core(id), What::Crash);
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::code::Code;
 
 use crate::history::{Answer, Ask, Host, What};
-use crate::run::Run;
+use crate::run::{Asked, Run};
 
 /// The minimum mean of acked sends and changes per seed. A seed has about 215, or 155 under rate limits.
 const ACKED_MEAN_MIN: u64 = 180;
@@ -53,6 +53,10 @@ pub struct Counts {
     pub exchanges: u64,
     /// Requests that a rate limit held up until their deadline, or refused at once.
     pub rate_limited: u64,
+    /// Acked changes of messages that were sealed before the change was requested.
+    pub sealed_changes: u64,
+    /// Deduplicated retries of entries that were sealed before the retry was requested.
+    pub sealed_retries: u64,
 }
 
 impl Counts {
@@ -91,7 +95,33 @@ impl Counts {
             }
         }
         counts.fences_in_flight = fences_in_flight(run);
+        counts.count_sealed(run);
         counts
+    }
+
+    fn count_sealed(&mut self, run: &Run) {
+        let mut sealed = BTreeMap::new();
+        for event in run.history.events() {
+            let (op, channel, target) = match &event.what {
+                What::Sealed { channel, upto } => {
+                    sealed.insert(channel, upto);
+                    continue;
+                }
+                What::Asked(op, Ask::Send { channel, .. }) => (op, channel, None),
+                What::Asked(op, Ask::Change { channel, change, .. }) => {
+                    (op, channel, Some(&change.target.seq))
+                }
+                _ => continue,
+            };
+            let is_sealed = |seq| sealed.get(channel).is_some_and(|upto| seq <= *upto);
+            match run.ops.get(op).and_then(Asked::answer) {
+                Some(Answer::Acked {
+                    seq, repeat: true, ..
+                }) => self.sealed_retries += u64::from(is_sealed(seq)),
+                Some(Answer::Acked { .. }) => self.sealed_changes += u64::from(target.is_some_and(is_sealed)),
+                _ => {}
+            }
+        }
     }
 
     pub fn add(&mut self, other: &Self) {
@@ -100,12 +130,12 @@ impl Counts {
         }
     }
 
-    fn all(&self) -> [u64; 17] {
+    fn all(&self) -> [u64; 19] {
         let mut copy = *self;
         copy.all_mut().map(|count| *count)
     }
 
-    fn all_mut(&mut self) -> [&mut u64; 17] {
+    fn all_mut(&mut self) -> [&mut u64; 19] {
         [
             &mut self.operations,
             &mut self.acked,
@@ -124,6 +154,8 @@ impl Counts {
             &mut self.rises,
             &mut self.exchanges,
             &mut self.rate_limited,
+            &mut self.sealed_changes,
+            &mut self.sealed_retries,
         ]
     }
 
@@ -144,6 +176,11 @@ impl Counts {
         for (what, sum) in [("fence", self.fences_in_flight), ("snapshot", self.snapshots)] {
             if sum == 0 {
                 missing.push(format!("no seed had a {what} under load"));
+            }
+        }
+        for (what, sum) in [("change", self.sealed_changes), ("retry", self.sealed_retries)] {
+            if sum == 0 {
+                missing.push(format!("no seed had a {what} of a sealed message"));
             }
         }
         if self.far_edges == 0 {
@@ -190,7 +227,8 @@ impl fmt::Display for Counts {
             f,
             "operations {}, acks {} ({} repeats), deliveries {}, crashes {}, partitions {}, leader changes {}, \
              snapshots {}, purges {}, fences {} ({} with sends in flight), clock jumps {}, disk faults {}, \
-             far edges {}, version upgrades {}, replaced nodes {}, rate-limited requests {}",
+             far edges {}, version upgrades {}, replaced nodes {}, rate-limited requests {}, \
+             changes of sealed messages {}, retries of sealed messages {}",
             self.operations,
             self.acked,
             self.repeats,
@@ -208,6 +246,8 @@ impl fmt::Display for Counts {
             self.rises,
             self.exchanges,
             self.rate_limited,
+            self.sealed_changes,
+            self.sealed_retries,
         )
     }
 }
@@ -287,11 +327,13 @@ mod tests {
             far_edges: 1,
             rises: 1,
             rate_limited: 1,
+            sealed_changes: 1,
+            sealed_retries: 1,
             ..Counts::default()
         };
         assert!(enough.too_little(2).is_empty());
         assert_eq!(enough.too_little(3).len(), 4);
-        for place in [1, 4, 5, 6, 7, 10, 13, 14, 16] {
+        for place in [1, 4, 5, 6, 7, 10, 13, 14, 16, 17, 18] {
             let mut less = enough;
             *less.all_mut()[place] -= 1;
             assert_eq!(less.too_little(2).len(), 1, "{place}");

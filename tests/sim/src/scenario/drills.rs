@@ -22,12 +22,14 @@ mod grey;
 mod leadership;
 mod replication;
 mod rules;
+mod sealed;
 
 type Script = fn(&mut Drill) -> Result<()>;
 
 const ALL: &[(&str, Script)] = &[
     ("clock_leap", replication::clock_leap),
     ("cut_leaders", grey::cut_leaders),
+    ("damaged_segment", sealed::damaged_segment),
     ("deaf_leader", grey::deaf_leader),
     ("deposed_leader", replication::deposed_leader),
     ("emptied_disk", replication::emptied_disk),
@@ -44,6 +46,7 @@ const ALL: &[(&str, Script)] = &[
     ("restarted_replica", replication::restarted_replica),
     ("retry_after_removal", rules::retry_after_removal),
     ("rights", rules::rights),
+    ("sealed_changes", sealed::sealed_changes),
     ("slow_election", grey::slow_election),
     ("unread_counts", rules::unread_counts),
 ];
@@ -114,7 +117,11 @@ fn page(channel: Channel) -> Ask {
 impl Drill {
     /// The standard world, in which [`USER`] has joined both groups.
     fn new(options: Options) -> Result<Self> {
-        let simulation = Simulation::for_scenario(options.seed, CORES, vec![OWNER, MEMBER, TWIN]);
+        let mut simulation = Simulation::for_scenario(options.seed, CORES, vec![OWNER, MEMBER, TWIN]);
+        let seal_after_s = sealed::NAMES.contains(&options.name).then_some(0);
+        for core in &mut simulation.cores {
+            core.seal_after_s = seal_after_s;
+        }
         simulation.use_perfect_network();
         simulation.recorder.use_script();
         let mut stage = Stage::on(options, simulation, 30 * SECOND)?.with_rare_snapshots();

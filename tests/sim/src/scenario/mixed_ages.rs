@@ -208,6 +208,7 @@ fn settle(stage: &mut Stage) -> Result<State> {
     };
     let ended = stage.run_until(500 * MS, &mut |stage| is_settled(&stage.cores[0]));
     ended.context("the erasures do not end")?;
+    stage.await_purge().map_err(anyhow::Error::msg)?;
     State::of(&stage.cores[0].disk.durable())
 }
 

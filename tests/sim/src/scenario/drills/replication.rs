@@ -114,7 +114,7 @@ pub(super) fn clock_leap(drill: &mut Drill) -> Result<()> {
 }
 
 /// Kills a node, whose disk loses every unsynced write and is fast again afterwards.
-fn cut_power(drill: &mut Drill, node: usize) {
+pub(super) fn cut_power(drill: &mut Drill, node: usize) {
     drill.cores[node].disk.crash_keeping(0);
     drill.crash_core(node);
     drill.slow_disk(node, 0);
