@@ -120,6 +120,11 @@ bugs_processes() (
     build throng-power
     unnoticed no_sync '"acked_lost":[1-9]|"unopenable":[1-9]' \
         "$programs/throng-power" power-cut --points 2000 --json --dir "$scratch"
+    local bug
+    for bug in segment_not_synced segment_deleted_early; do
+        unnoticed "$bug" '"unopenable":[1-9]' "$programs/throng-power" power-cut --points 2000 --json --dir "$scratch"
+    done
+    unnoticed sealed_delete_lost '"wrong":[1-9]' "$programs/throng-power" power-cut --points 2000 --json --dir "$scratch"
     rm -rf "$scratch"
 )
 

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_raft_store::types::{Entry, LogId, Vote};
-use throng_raft_store::{ClosedStore, NodeStore, Notice, Observer, Shard, StoreOptions};
+use throng_raft_store::{ClosedStore, NodeStore, Notice, Observer, Shard, Store};
 use throng_state::View;
 
 use crate::expect::{Owed, Owing, States, fingerprint};
-use crate::load::STORE;
+use crate::load::{self, STORE};
+use crate::sealing;
 use crate::shards::SHARDS;
 
 /// The memory map size for opening an image: more than any workload fills.
@@ -74,9 +75,8 @@ impl Observer for NoObserver {
     fn installed(&self, _: ShardId, _: u64) {}
 }
 
-/// Opens the store below `root` and checks every shard.
-pub async fn check(root: &Path, owing: &Owing, states: &States) -> Result<(), Violation> {
-    let options = StoreOptions { map_bytes: MAP_BYTES };
+/// Opens the store below `root` and checks every shard. With `resumes`, the sealers then finish their work, which must change no record.
+pub async fn check(root: &Path, owing: &Owing, states: &States, resumes: bool) -> Result<(), Violation> {
     let closed = ClosedStore::lock(&root.join(STORE)).map_err(|error| unopenable(&error))?;
     if let Some(closed) = closed {
         // By default, a core node also runs the integrity check before it opens its store.
@@ -84,9 +84,9 @@ pub async fn check(root: &Path, owing: &Owing, states: &States) -> Result<(), Vi
             return Err(unopenable(&damage));
         }
     }
-    let node = NodeStore::open(&root.join(STORE), &options).map_err(|error| unopenable(&error))?;
+    let (node, store) = load::open(&root.join(STORE), MAP_BYTES).map_err(|error| unopenable(&error))?;
     for (shard, plane) in SHARDS {
-        check_shard(&node, shard, plane, owing, states)
+        check_shard(&node, (shard, plane), owing, states, resumes.then_some(&*store))
             .await
             .map_err(|violation| Violation {
                 text: format!("shard {shard}: {}", violation.text),
@@ -98,10 +98,10 @@ pub async fn check(root: &Path, owing: &Owing, states: &States) -> Result<(), Vi
 
 async fn check_shard(
     node: &NodeStore,
-    shard: ShardId,
-    plane: Plane,
+    (shard, plane): (ShardId, Plane),
     owing: &Owing,
     states: &States,
+    resumed: Option<&dyn Store>,
 ) -> Result<(), Violation> {
     let nothing = Owed::default();
     let owed = owing.known(shard.0).unwrap_or(&nothing);
@@ -115,6 +115,16 @@ async fn check_shard(
     found.check_vote(owed)?;
     found.check_shape(owed)?;
     found.check_log(owed)?;
+    found.check_state(shard, owed, states)?;
+    let Some(store) = resumed.filter(|_| plane == Plane::Message) else {
+        return Ok(());
+    };
+    sealing::settle(&replica.reader, store)
+        .await
+        .map_err(|error| unopenable(&error))?;
+    let found = Found::read(&mut replica)
+        .await
+        .map_err(|error| unopenable(&error))?;
     found.check_state(shard, owed, states)
 }
 

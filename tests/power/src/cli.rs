@@ -8,7 +8,9 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use crate::walk::Plan;
+use crate::expect::{SealedHits, States};
+use crate::mark::Activity;
+use crate::walk::{ACTIVITY_POINTS_MIN, Plan};
 use crate::workers::Tally;
 use crate::{capture, load, workers};
 
@@ -76,6 +78,7 @@ impl PowerCut {
 struct Report {
     #[serde(flatten)]
     tally: Tally,
+    sealed: SealedHits,
     steps: usize,
     seed: u64,
     wall_s: f64,
@@ -122,9 +125,11 @@ fn run_as(args: &PowerCut) -> Result<bool> {
     };
     let parts = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     let tally = workers::run(&dir, Plan { parts, ..args.plan() })?;
+    let sealed = States::of(&recorded.steps)?.hits;
     let report = Report {
-        holds: holds(&tally, args),
+        holds: holds(&tally, args) && sealed.has_all(),
         tally,
+        sealed,
         steps: recorded.steps.len(),
         seed: args.seed,
         wall_s: began.elapsed().as_secs_f64(),
@@ -146,11 +151,14 @@ fn run_as(args: &PowerCut) -> Result<bool> {
     Ok(report.holds)
 }
 
-/// Whether the run found no violation and was meaningful: it had enough points, torn and reordered writes, and acknowledged entries.
+/// Whether the run found no violation and was meaningful: it had enough points, also in each activity of the sealer, torn and
+/// reordered writes, and acknowledged entries.
 fn holds(tally: &Tally, args: &PowerCut) -> bool {
     let tried = tally.points > 0 && tally.acked_checked > 0 && tally.torn > 0 && tally.reordered > 0;
     let enough = tally.points + args.from >= args.points;
-    tally.failures.is_empty() && tried && enough
+    let is_covered = |activity| tally.during.get(activity) >= Some(&ACTIVITY_POINTS_MIN);
+    let covered = args.from > 0 || Activity::ALL.iter().all(is_covered);
+    tally.failures.is_empty() && tried && enough && covered
 }
 
 fn scratch(dir: Option<&Path>) -> Result<tempfile::TempDir> {
@@ -185,6 +193,11 @@ fn print(report: &Report, json: bool) -> Result<()> {
         tally.unopenable,
         tally.wrong,
         report.wall_s
+    )?;
+    writeln!(
+        out,
+        "points by the sealer's activity: {:?}; {:?}",
+        tally.during, report.sealed
     )?;
     for failure in &tally.failures {
         writeln!(

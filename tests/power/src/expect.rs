@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use anyhow::{Context, Result, anyhow};
+use serde::Serialize;
+use throng_protocol::ids::Seq;
 use throng_protocol::placement::Plane;
-use throng_state::Effect;
 use throng_state::keys::Key;
 use throng_state::testing::MapView;
+use throng_state::{Effect, Reply, sealing};
 
 use crate::mark::Mark;
 use crate::record::Step;
-use crate::shards::SHARDS;
+use crate::shards::{self, SHARDS};
 
 /// A non-cryptographic hash, which suffices because no input is adversarial.
 pub fn fingerprint(parts: &[&[u8]]) -> u64 {
@@ -24,6 +26,50 @@ pub fn fingerprint(parts: &[&[u8]]) -> u64 {
 #[derive(Debug, Default)]
 pub struct States {
     by_index: BTreeMap<(u32, u64), u64>,
+    pub hits: SealedHits,
+}
+
+/// How often the workload touched sealed history.
+#[derive(Debug, Default, Clone, Copy, Serialize)]
+pub struct SealedHits {
+    /// Edits, recalls and deletions of sealed messages.
+    pub changes: u64,
+    /// Deleted records of sealed messages, which leave tombstones.
+    pub removals: u64,
+    /// Deduplicated retries of sealed messages.
+    pub retries: u64,
+    /// Installed snapshots with sealed blocks.
+    pub installs: u64,
+}
+
+impl SealedHits {
+    /// Counts the effects of a command on a shard that is sealed up to `sealed`.
+    fn count(&mut self, effects: &[Effect], sealed: Seq) {
+        let is_sealed = |key: &Key| shards::entry_seq(key).is_some_and(|seq| seq <= sealed);
+        for effect in effects {
+            match effect {
+                Effect::Delete { key } => {
+                    self.removals += u64::from(is_sealed(sealing::anchor(key).as_ref().unwrap_or(key)))
+                }
+                Effect::Reply(reply) => match Reply::decode(reply) {
+                    Ok(Reply::Appended {
+                        seq, repeat: true, ..
+                    }) => self.retries += u64::from(seq <= sealed),
+                    Ok(Reply::Changed { .. }) => {
+                        let is_hit =
+                            |effect: &Effect| matches!(effect, Effect::Put { key, .. } if is_sealed(key));
+                        self.changes += u64::from(effects.iter().any(is_hit));
+                    }
+                    _ => {}
+                },
+                _ => {}
+            }
+        }
+    }
+
+    pub fn has_all(&self) -> bool {
+        ![self.changes, self.removals, self.retries, self.installs].contains(&0)
+    }
 }
 
 struct Model {
@@ -31,6 +77,10 @@ struct Model {
     records: BTreeMap<Key, u64>,
     sum: u64,
     issued: BTreeMap<u64, Vec<u8>>,
+    /// The last sealed message.
+    sealed: Seq,
+    /// Whether the latest entries came in a snapshot, whose sealed messages are not known yet.
+    is_installing: bool,
 }
 
 impl Model {
@@ -40,10 +90,12 @@ impl Model {
             records: BTreeMap::new(),
             sum: 0,
             issued: BTreeMap::new(),
+            sealed: Seq(0),
+            is_installing: false,
         }
     }
 
-    fn apply(&mut self, index: u64) -> Result<()> {
+    fn apply(&mut self, index: u64, hits: &mut SealedHits) -> Result<()> {
         let command = self.issued.remove(&index).context("it was never issued")?;
         // The view counts only commands, so set its log index explicitly.
         self.view.index = index - 1;
@@ -51,6 +103,9 @@ impl Model {
             .view
             .apply(&command)
             .map_err(|error| anyhow!("entry {index}: {error}"))?;
+        if !self.is_installing {
+            hits.count(&effects, self.sealed);
+        }
         for effect in effects {
             let (key, new) = match effect {
                 Effect::Put { key, value } => {
@@ -95,10 +150,16 @@ impl States {
                 }
                 Mark::Applying { shard, upto } | Mark::Installing { shard, index: upto } => {
                     let model = models.get_mut(shard).context("a shard")?;
+                    model.is_installing = matches!(mark, Mark::Installing { .. });
                     for index in model.view.index + 1..=*upto {
-                        model.apply(index)?;
+                        model.apply(index, &mut states.hits)?;
                         states.by_index.insert((*shard, index), model.sum);
                     }
+                }
+                Mark::Sealed { shard, seq } => {
+                    let model = models.get_mut(shard).context("a shard")?;
+                    model.sealed = Seq(*seq);
+                    states.hits.installs += u64::from(std::mem::take(&mut model.is_installing) && *seq > 0);
                 }
                 _ => {}
             }
@@ -205,6 +266,7 @@ impl Owing {
                 let owed = self.of(*shard);
                 owed.installed = owed.installing.last().copied().unwrap_or(0);
             }
+            Mark::Maintaining | Mark::Maintained { .. } | Mark::Sealed { .. } => {}
         }
     }
 

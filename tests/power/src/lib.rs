@@ -23,6 +23,7 @@ pub mod expect;
 pub mod load;
 pub mod mark;
 pub mod record;
+pub mod sealing;
 pub mod shards;
 pub mod walk;
 pub mod workers;

@@ -1,9 +1,10 @@
 //! The recorded workload: replicas of several shards on one real store, driven as openraft drives them.
 //!
 //! A real replica rarely installs a snapshot or truncates its log. Here a seed mixes all storage operations within seconds: pipelined
-//! appends, applies, votes, truncations, purges, snapshot installs and restarts.
+//! appends, applies, votes, truncations, purges, snapshot installs and restarts. The message shards go through an upgrade: they write
+//! history at cluster version 4, migrate it at version 5, and from then on their sealers run beside those operations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,14 +16,19 @@ use openraft::storage::{IOFlushed, RaftLogStorage, RaftSnapshotBuilder, RaftStat
 use openraft::type_config::TypeConfigExt;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{Seq, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
+use throng_raft_store::transfer::KnownBlocks;
 use throng_raft_store::types::{Entry, Vote, log_id};
-use throng_raft_store::{CommandBytes, NodeStore, Notice, Observer, Shard, StoreOptions, TypeConfig};
-use tokio::task::JoinSet;
+use throng_raft_store::{
+    CommandBytes, HeedStore, NodeStore, Notice, Observer, Sealer, Shard, Store, TypeConfig,
+};
+use throng_state::Command;
+use tokio::task::{JoinHandle, JoinSet};
 
-use crate::mark::{Mark, Marks};
+use crate::mark::{Activity, Mark, Marks};
+use crate::sealing::{self, Maintenance};
 use crate::shards::{self, SHARDS};
 
 /// The store's directory below the root. The store also creates its parents.
@@ -30,6 +36,15 @@ pub const STORE: &str = "node/store";
 
 /// The number of times that the store is closed and reopened during a run.
 const RESTARTS: u64 = 3;
+
+/// The restart after which the message shards get cluster version 5. They get version 4 one restart earlier.
+const MIGRATION: u64 = 2;
+
+/// The entries that a message shard gets just before its migration, so that this takes several steps.
+const HISTORY_ENTRIES: usize = 200;
+
+/// The rounds from one step of a sealer to the next.
+const ROUNDS_PER_STEP: u64 = 3;
 
 /// The maximum number of appends in flight per shard; more would only make the commits larger.
 const IN_FLIGHT: usize = 4;
@@ -48,23 +63,30 @@ impl Observer for NoObserver {
     fn installed(&self, _: ShardId, _: u64) {}
 }
 
-fn open(dir: &Path) -> Result<NodeStore> {
-    let options = StoreOptions { map_bytes: MAP_BYTES };
-    NodeStore::open(dir, &options).with_context(|| format!("opening {}", dir.display()))
+/// Opens a node's store, and also returns its raw records and files.
+pub(crate) fn open(dir: &Path, map_bytes: usize) -> Result<(NodeStore, Arc<dyn Store>)> {
+    let store: Arc<dyn Store> = Arc::new(HeedStore::open(dir, map_bytes)?);
+    Ok((
+        NodeStore::from_store(Arc::clone(&store), &dir.join("spool"))?,
+        store,
+    ))
 }
 
-/// Runs `rounds` rounds of every shard on a store below `dir/root`. Marks go to `dir/record`, and `dir/twin` is the store of another
-/// node, whose snapshots are installed.
+/// Runs `rounds` rounds of every shard on a store below `dir/root`. Marks go to `dir/record`, and `dir/twin-SHARD` is the store of
+/// another node, whose snapshots are installed.
 pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
     let marks = Marks::open(&dir.join("record"))?;
-    let twins = open(&dir.join("twin"))?;
     let mut drivers = Vec::new();
     for (shard, plane) in SHARDS {
-        let other = twins.shard(shard, plane, Arc::new(NoObserver)).await?;
-        drivers.push(Driver::new(shard, plane, other, marks.clone(), seed));
+        // A store of its own, because any snapshot that is being sent keeps the obsolete segments of a whole store.
+        let other = open(&dir.join(format!("twin-{shard}")), MAP_BYTES)?;
+        let twin = other.0.shard(shard, plane, Arc::new(NoObserver)).await?;
+        drivers.push(Driver::new((shard, plane), twin, other, marks.clone(), seed));
     }
     for restarts in 0..=RESTARTS {
-        let node = open(&dir.join("root").join(STORE))?;
+        let (node, store) = open(&dir.join("root").join(STORE), MAP_BYTES)?;
+        let (marks, turn) = (marks.clone(), Arc::default());
+        let maintenance = Maintenance { store, marks, turn };
         if restarts > 0 {
             // From here on the store has a WAL.
             node.raise_format(ClusterVersion::V2).await?;
@@ -74,8 +96,11 @@ pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
             let replica = node
                 .shard(driver.shard, driver.plane, Arc::new(NoObserver))
                 .await?;
+            let maintenance = maintenance.clone();
             running.spawn(async move {
-                driver.drive(replica, rounds / (RESTARTS + 1)).await?;
+                driver
+                    .drive(replica, maintenance, restarts, rounds / (RESTARTS + 1))
+                    .await?;
                 anyhow::Ok(driver)
             });
         }
@@ -86,42 +111,70 @@ pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
     Ok(())
 }
 
+/// A running step of a sealer.
+type Step = JoinHandle<Result<Sealer>>;
+
 /// One shard's replica over its restarts.
 struct Driver {
     shard: ShardId,
     plane: Plane,
     /// Another node's replica of the shard. It catches up before each install, and provides the snapshot.
     twin: Shard,
+    twin_node: NodeStore,
+    twin_store: Arc<dyn Store>,
     /// Entries the twin has not applied.
     ahead: BTreeMap<u64, Entry>,
+    /// Commands that precede the random ones.
+    scripted: VecDeque<Command>,
+    /// Whether the shard has cluster version 5, and has not finished its first pass over the history.
+    is_migrating: bool,
     marks: Marks,
     random: StdRng,
     term: u64,
     last: u64,
     applied: u64,
+    /// The channel's last seq after the last `apply`.
+    head: Seq,
     purged: u64,
     /// The term of the last snapshot installed; entries after it are in `ahead`.
     installed_term: u64,
 }
 
 impl Driver {
-    fn new(shard: ShardId, plane: Plane, twin: Shard, marks: Marks, seed: u64) -> Self {
+    fn new(
+        (shard, plane): (ShardId, Plane),
+        twin: Shard,
+        (twin_node, twin_store): (NodeStore, Arc<dyn Store>),
+        marks: Marks,
+        seed: u64,
+    ) -> Self {
         Self {
             shard,
             plane,
             twin,
+            twin_node,
+            twin_store,
             ahead: BTreeMap::new(),
+            scripted: VecDeque::new(),
+            is_migrating: false,
             marks,
             random: StdRng::seed_from_u64(seed ^ u64::from(shard.0).rotate_left(32)),
             term: 1,
             last: 0,
             applied: 0,
+            head: Seq(0),
             purged: 0,
             installed_term: 0,
         }
     }
 
-    async fn drive(&mut self, mut replica: Shard, rounds: u64) -> Result<()> {
+    async fn drive(
+        &mut self,
+        mut replica: Shard,
+        maintenance: Maintenance,
+        restarts: u64,
+        rounds: u64,
+    ) -> Result<()> {
         let end = replica.log.get_log_state().await?.last_log_id;
         ensure!(
             end.map_or(0, |end| end.index) == self.last && replica.reader.applied_index() == self.applied,
@@ -130,8 +183,22 @@ impl Driver {
         // A restarted replica raises its term before it takes part again.
         self.vote(&mut replica).await?;
         let mut in_flight = JoinSet::new();
-        for _ in 0..rounds {
-            match self.random.random_range(0..100) {
+        let seals = self.plane == Plane::Message && restarts >= MIGRATION;
+        if self.plane == Plane::Message {
+            self.upgrade(&mut replica, restarts, &mut in_flight).await?;
+        }
+        let mut step = None;
+        for round in 0..rounds {
+            if seals && round % ROUNDS_PER_STEP == 0 {
+                step = Some(self.maintain(&mut replica, &maintenance, step).await?);
+            }
+            // Midway through the last life, a block snapshot is certain, and so are retries and changes of its sealed messages.
+            let is_due = seals && restarts == RESTARTS && round == rounds / 2;
+            match if is_due {
+                99
+            } else {
+                self.random.random_range(0..100)
+            } {
                 0..60 => {
                     let entries = self.random.random_range(1..=4);
                     self.append(&mut replica, entries, &mut in_flight).await?;
@@ -140,7 +207,16 @@ impl Driver {
                 85..89 => self.vote(&mut replica).await?,
                 89..93 => self.truncate(&mut replica, &mut in_flight).await?,
                 93..97 => self.purge(&mut replica).await?,
-                _ => self.install(&mut replica).await?,
+                // A snapshot would bring the history sealed already.
+                _ if self.is_migrating && !is_due => {}
+                _ => {
+                    self.install(&mut replica).await?;
+                    maintenance.mark_sealed(self.shard)?;
+                }
+            }
+            if is_due {
+                self.scripted = shards::revisits(self.last, shards::head(&replica.reader)?).into();
+                self.run_script(&mut replica, &mut in_flight).await?;
             }
             if in_flight.len() >= IN_FLIGHT {
                 in_flight
@@ -152,14 +228,82 @@ impl Driver {
         while let Some(finished) = in_flight.join_next().await {
             finished??;
         }
+        if let Some(step) = step {
+            step.await??;
+        }
         Ok(())
+    }
+
+    /// Raises the cluster version if that is due after this restart.
+    async fn upgrade(
+        &mut self,
+        replica: &mut Shard,
+        restarts: u64,
+        in_flight: &mut JoinSet<Result<()>>,
+    ) -> Result<()> {
+        match restarts {
+            _ if restarts + 1 == MIGRATION => self.scripted.push_back(Command::Raise { level: 4 }),
+            MIGRATION => {
+                // The twin has no log, whose entries would raise its format.
+                self.twin_node.raise_format(ClusterVersion::V5).await?;
+                self.append(replica, HISTORY_ENTRIES, in_flight).await?;
+                self.apply_upto(replica, self.last).await?;
+                flush(replica).await?;
+                self.scripted
+                    .extend([Command::Raise { level: 5 }, Command::Backfill, Command::Backfill]);
+                self.is_migrating = true;
+            }
+            _ => return Ok(()),
+        }
+        self.run_script(replica, in_flight).await
+    }
+
+    async fn run_script(&mut self, replica: &mut Shard, in_flight: &mut JoinSet<Result<()>>) -> Result<()> {
+        self.append(replica, self.scripted.len(), in_flight).await?;
+        self.apply_upto(replica, self.last).await?;
+        flush(replica).await
+    }
+
+    /// Awaits the sealer's last step, and starts the next one.
+    async fn maintain(
+        &mut self,
+        replica: &mut Shard,
+        maintenance: &Maintenance,
+        last: Option<Step>,
+    ) -> Result<Step> {
+        let mut sealer = None;
+        if let Some(step) = last {
+            let stepped = step.await??;
+            self.is_migrating &= stepped.status().progress.is_some() || stepped.status().segments == 0;
+            // A sealer sweeps at most once a second, but a new one does so at once.
+            sealer =
+                Some(stepped).filter(|sealer| sealer.status().progress.is_some() || self.random.random());
+            maintenance.mark_sealed(self.shard)?;
+        }
+        if self.random.random() {
+            flush(replica).await?;
+        }
+        let sealer = sealer.unwrap_or_else(|| replica.reader.sealer());
+        let activity = if self.is_migrating {
+            Activity::Migration
+        } else {
+            Activity::Sealing
+        };
+        Ok(tokio::spawn(maintenance.clone().step(
+            sealer,
+            replica.reader.clone(),
+            activity,
+        )))
     }
 
     /// Creates the next entry, and marks it as issued.
     fn issue(&mut self) -> Result<Entry> {
         let index = self.last + 1;
         let (salt, size) = (self.random.random(), self.random.random_range(16..400));
-        let command = shards::command(self.plane, index, salt, size);
+        let command = match self.scripted.pop_front() {
+            Some(command) => command.encode(ClusterVersion::V1),
+            None => shards::command(self.plane, index, self.head, salt, size),
+        };
         self.marks.put(&Mark::Issue {
             shard: self.shard.0,
             term: self.term,
@@ -205,6 +349,10 @@ impl Driver {
             return Ok(());
         }
         let upto = self.random.random_range(self.applied + 1..=self.last);
+        self.apply_upto(replica, upto).await
+    }
+
+    async fn apply_upto(&mut self, replica: &mut Shard, upto: u64) -> Result<()> {
         let entries: Vec<Entry> = self
             .ahead
             .range(self.applied + 1..=upto)
@@ -219,6 +367,7 @@ impl Driver {
         let entries = entries.into_iter().map(|entry| Ok((entry, None)));
         replica.state_machine.apply(stream::iter(entries)).await?;
         self.applied = upto;
+        self.head = shards::head(&replica.reader)?;
         Ok(())
     }
 
@@ -266,15 +415,14 @@ impl Driver {
             .map_or(self.installed_term, |entry| entry.log_id.leader_id.term)
     }
 
-    /// Builds a snapshot, which waits until the state is durable, and purges the log up to a recently applied entry.
+    /// Waits until the state is durable, and purges the log up to a recently applied entry.
     async fn purge(&mut self, replica: &mut Shard) -> Result<()> {
         let keep = self.random.random_range(0..8);
         let upto = self.applied.saturating_sub(keep);
         if upto <= self.purged {
             return Ok(());
         }
-        let mut builder = replica.state_machine.get_snapshot_builder().await;
-        builder.build_snapshot().await?;
+        flush(replica).await?;
         let upto = log_id(self.term_of(upto), upto);
         replica.log.purge(upto).await?;
         self.purged = upto.index;
@@ -294,9 +442,18 @@ impl Driver {
             .filter(|entry| entry.log_id.index > known)
             .map(|entry| Ok((entry, None)));
         self.twin.state_machine.apply(stream::iter(entries)).await?;
+        flush(&mut self.twin).await?;
+        sealing::settle(&self.twin.reader, &*self.twin_store).await?;
         let mut builder = self.twin.state_machine.get_snapshot_builder().await;
-        let spooled = builder.build_snapshot().await?.snapshot.spool().await?;
         let mut receiver = replica.reader.receive_snapshot()?;
+        let mut known = KnownBlocks::default();
+        known.extend(&receiver.list_blocks().await?.0)?;
+        let spooled = builder
+            .build_snapshot()
+            .await?
+            .snapshot
+            .spool_except(known)
+            .await?;
         let mut chunks = spooled.chunks();
         while let Some(chunk) = chunks.next().await? {
             receiver.write(chunk).await?;
@@ -318,6 +475,13 @@ impl Driver {
         self.installed_term = self.term;
         Ok(())
     }
+}
+
+/// Waits until the applied state is durable, as building a snapshot does.
+async fn flush(replica: &mut Shard) -> Result<()> {
+    let mut builder = replica.state_machine.get_snapshot_builder().await;
+    builder.build_snapshot().await?;
+    Ok(())
 }
 
 fn entry(term: u64, index: u64, command: Bytes) -> Entry {

@@ -44,6 +44,33 @@ pub enum Mark {
     Installing { shard: u32, index: u64 },
     /// The most recent snapshot was reported installed.
     Installed { shard: u32 },
+    /// A step of a sealer is about to start. The steps of different shards do not overlap.
+    Maintaining,
+    /// That step has ended.
+    Maintained {
+        /// `None` if it has sealed nothing.
+        sealed: Option<Activity>,
+        /// Whether it went on to rewrite segments, into the last one that it created.
+        has_rewritten: bool,
+    },
+    /// The shard's messages up to `seq` are sealed.
+    Sealed { shard: u32, seq: u64 },
+}
+
+/// The work of a sealer's step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Activity {
+    /// Sealing history that was written before cluster version 5.
+    Migration,
+    /// Sealing later history, and merging changes into its blocks.
+    Sealing,
+    /// Copying the live blocks of segments, and deleting those.
+    Rewriting,
+}
+
+impl Activity {
+    pub const ALL: [Self; 3] = [Self::Migration, Self::Sealing, Self::Rewriting];
 }
 
 /// Appends marks to the record.

@@ -1,6 +1,7 @@
 //! Worker processes that open the images. LMDB may crash on a corrupt file with a fatal signal. That counts as a failure of the current
 //! point, and a new worker continues after it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -12,10 +13,14 @@ use serde::{Deserialize, Serialize};
 use crate::capture;
 use crate::check::{self, Kind, Violation};
 use crate::expect::States;
+use crate::mark::Activity;
 use crate::walk::{Plan, Point, walk};
 
 /// A worker stops after this many failures, because more add no information.
 const FAILURES_MAX: usize = 16;
+
+/// After one in this many cuts during a sealer's step, the sealers resume. It is prime, so that it picks all fates and all workers.
+const RESUMED_ONE_IN: u64 = 13;
 
 /// A JSON line on a worker's stdout.
 #[derive(Debug, Serialize, Deserialize)]
@@ -27,6 +32,7 @@ enum Line {
         torn: bool,
         reordered: bool,
         acked: u64,
+        activity: Option<Activity>,
         violation: Option<Violation>,
     },
     /// There are no more points.
@@ -54,6 +60,8 @@ pub struct Tally {
     pub torn: u64,
     /// Points at which a write persisted without an earlier one.
     pub reordered: u64,
+    /// Points during each activity of the sealer.
+    pub during: BTreeMap<Activity, u64>,
     /// Acknowledged entries that were checked, summed over all points.
     pub acked_checked: u64,
     /// Points at which an acknowledged write was missing.
@@ -71,6 +79,9 @@ impl Tally {
         self.points += other.points;
         self.torn += other.torn;
         self.reordered += other.reordered;
+        for (activity, points) in other.during {
+            *self.during.entry(activity).or_default() += points;
+        }
         self.acked_checked += other.acked_checked;
         self.acked_lost += other.acked_lost;
         self.unopenable += other.unopenable;
@@ -171,12 +182,16 @@ fn read_output(lines: impl BufRead, tally: &mut Tally) -> Result<(Option<Failure
                 torn,
                 reordered,
                 acked,
+                activity,
                 violation,
             } => {
                 tally.points += 1;
                 tally.torn += u64::from(torn);
                 tally.reordered += u64::from(reordered);
                 tally.acked_checked += acked;
+                if let Some(activity) = activity {
+                    *tally.during.entry(activity).or_default() += 1;
+                }
                 let at = at.take().context("a worker ended a point it did not begin")?;
                 if let Some(violation) = violation {
                     tally.fail(Failure { violation, ..at });
@@ -193,7 +208,9 @@ pub fn work(dir: &Path, plan: Plan) -> Result<()> {
     let recorded = capture::read(dir)?;
     let states = States::of(&recorded.steps)?;
     let scratch = dir.join(format!("image-{}", plan.part));
-    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
     let mut failures = 0;
     walk(&recorded.steps, recorded.root, plan, |point| {
         report(&Line::Begin {
@@ -207,6 +224,7 @@ pub fn work(dir: &Path, plan: Plan) -> Result<()> {
             torn: point.image.torn,
             reordered: point.image.reordered,
             acked: point.owing.acked(),
+            activity: point.activity,
             violation,
         })?;
         Ok(failures < FAILURES_MAX)
@@ -220,7 +238,8 @@ async fn open(scratch: &Path, point: &Point<'_>, states: &States) -> Result<Opti
         _ => fs::create_dir(scratch)?,
     }
     point.image.write(scratch).context("writing an image")?;
-    Ok(check::check(scratch, point.owing, states).await.err())
+    let resumes = point.activity.is_some() && point.number.is_multiple_of(RESUMED_ONE_IN);
+    Ok(check::check(scratch, point.owing, states, resumes).await.err())
 }
 
 fn report(line: &Line) -> Result<()> {

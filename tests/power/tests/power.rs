@@ -25,6 +25,9 @@ fn acked_writes_survive_a_power_cut_at_any_write() {
     for tried in ["torn", "reordered", "acked_checked"] {
         assert!(json[tried].as_u64() > Some(100), "{json}");
     }
+    for activity in ["migration", "sealing", "rewriting"] {
+        assert!(json["during"][activity].as_u64() >= Some(200), "{json}");
+    }
 }
 
 #[test]
