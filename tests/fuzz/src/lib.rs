@@ -11,8 +11,9 @@ pub mod cluster;
 pub mod frame;
 pub mod message;
 pub mod record;
-
+pub mod segment;
 pub mod session;
+pub mod stream;
 pub mod token;
 
 #[derive(Debug, Clone, Copy)]
@@ -46,5 +47,13 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "cluster",
         run: cluster::run,
+    },
+    Target {
+        name: "segment",
+        run: segment::run,
+    },
+    Target {
+        name: "stream",
+        run: stream::run,
     },
 ];

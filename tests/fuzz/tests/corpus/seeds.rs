@@ -21,11 +21,14 @@ use throng_protocol::ids::{
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_raft_store::record;
-use throng_state::Command;
+use throng_raft_store::store::block::{Block, BlockBuilder};
+use throng_raft_store::store::segments::{Descriptor, Location};
+use throng_raft_store::transfer::{Part, PartEncoder};
 use throng_state::command::{
     AppendMessage, ChangeMessage, ManagementCommand, MessageCommand, RoleChange, SetRetention,
 };
 use throng_state::outbox::Delivery;
+use throng_state::{Command, keys};
 
 const NOW_MS: u64 = 1_700_000_000_000;
 
@@ -47,6 +50,8 @@ pub fn of(target: &str) -> Vec<Seed> {
         "token" => token_texts(),
         "record" => records(),
         "cluster" => cluster_messages(),
+        "segment" => segments(),
+        "stream" => streams(),
         other => panic!("no seeds for {other}"),
     }
 }
@@ -620,4 +625,79 @@ fn cluster_messages() -> Vec<Seed> {
     seeds
         .map(|(place, (which, bytes))| (format!("message-{place:02}"), [&[which], &bytes[..]].concat()))
         .collect()
+}
+
+/// A block with the entries of two channels.
+fn block() -> Block {
+    let mut builder = BlockBuilder::new(1 << 30);
+    for (channel, seq) in [(7, 1), (7, 2), (7, 300), (9, 1)] {
+        assert!(
+            builder
+                .push(&keys::entry(ChannelNumber(channel), Seq(seq)), b"a message")
+                .is_none()
+        );
+    }
+    builder.finish().unwrap()
+}
+
+fn segments() -> Vec<Seed> {
+    let frame = block().compress().unwrap();
+    let descriptor = Descriptor {
+        summary: block().summary(),
+        location: Location {
+            segment: 3,
+            offset: 200,
+            length: 80,
+            crc: 0xdead_beef,
+        },
+        superseded: vec![1, 2],
+    };
+    let inputs = [
+        ("frame", frame.to_vec()),
+        ("records", zstd::bulk::decompress(&frame, SEED_BYTES_MAX).unwrap()),
+        ("descriptor", descriptor.encode()),
+    ];
+    let seeds = (0..)
+        .zip(inputs)
+        .map(|(kind, (name, bytes))| (name.to_owned(), [vec![kind], bytes].concat()));
+    seeds.collect()
+}
+
+fn streams() -> Vec<Seed> {
+    let records = vec![(Bytes::from_static(b"key"), Bytes::from_static(b"value"))];
+    let shard = |shard| Part::Shard {
+        shard: ShardId(shard),
+        meta: records.clone(),
+        log: records.clone(),
+    };
+    let block = |is_sealed, frame| Part::Block {
+        id: block().summary().id,
+        is_sealed,
+        frame,
+    };
+    let begin = Part::Begin {
+        level: ClusterVersion::V5,
+    };
+    let frame = Some(Bytes::from_static(b"a frame"));
+    let streams = [
+        ("empty", vec![begin.clone(), Part::End]),
+        (
+            "shards",
+            vec![
+                begin,
+                shard(0),
+                shard(0),
+                block(true, None),
+                block(false, frame),
+                shard(101),
+                Part::End,
+            ],
+        ),
+    ];
+    let seeds = streams.map(|(name, parts)| {
+        let mut encoder = PartEncoder::default();
+        let stream = parts.iter().flat_map(|part| encoder.encode(part));
+        (name.to_owned(), std::iter::once(2).chain(stream).collect())
+    });
+    seeds.into()
 }
