@@ -225,6 +225,12 @@ pub const LOG_STORE_DIVISOR: u64 = 10;
 /// leaves some.
 pub const LOG_FREE_SPACE_DIVISOR: u64 = 4;
 
+/// A log is compacted early once it has grown by its size limit, and at least by this: the size of one flush.
+pub const LOG_GROWTH_BYTES_MIN: u64 = 4 * 1024 * 1024;
+
+/// How often a growing log is checked for that.
+pub const LOG_GROWTH_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The rate at which a log shrinks at most: a few ordinary purges per checkpoint.
 pub const LOG_DRAIN_BYTES_PER_SECOND: u64 = 32 * 1024 * 1024;
 
@@ -454,8 +460,8 @@ pub const TRAFFIC_PEERS_MAX: usize = 512;
 /// The maximum number of edges whose versions a node records: far more than a cluster has. At the limit, disconnected ones are evicted.
 pub const TRACKED_EDGES_MAX: usize = 4_096;
 
-/// How long the receiver of a backup may take over one chunk. The store's file grows meanwhile, since pages that the backup needs
-/// are not reused.
+/// How long the receiver of a backup may take over one chunk. Meanwhile the node deletes no segment, and below format 5 it reuses
+/// no page of LMDB's file.
 pub const BACKUP_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a gathered backup may keep erasure jobs from finishing, in case the command hangs.

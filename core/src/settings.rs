@@ -220,7 +220,7 @@ settings! {
         /// Age at which log entries are removed, in seconds, even if `log_keep` would keep them. It limits how long deleted text stays
         /// in the log. A replica that is down for longer catches up by snapshot.
         log_max_age_seconds: u64 = 3_600 => Live;
-        /// Size above which the oldest log entries of a shard are removed, in bytes, at least 1 MiB. It is checked every 10 s, and
+        /// Size above which the oldest log entries of a shard are removed, in bytes, at least 1 MiB. It is checked every 10 s or sooner, and
         /// overrides `log_keep`.
         ///
         /// At its default, the log may grow to `log_hold_max_bytes` while a replica is down or behind. Any other value applies then too.

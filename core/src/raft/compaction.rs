@@ -103,10 +103,14 @@ impl ShardHandle {
         self.holds.replicated.store(index, Ordering::Relaxed);
     }
 
+    /// The size of the log's entries after an index.
+    pub fn log_bytes_after(&self, index: u64) -> u64 {
+        self.group().map_or(0, |group| group.log_size.bytes_after(index))
+    }
+
     /// How long the purge of the whole log would take.
     pub fn log_drain_time(&self) -> Duration {
-        let bytes = self.group().map_or(0, |group| group.log_size.bytes_after(0));
-        Duration::from_secs(bytes / LOG_DRAIN_BYTES_PER_SECOND)
+        Duration::from_secs(self.log_bytes_after(0) / LOG_DRAIN_BYTES_PER_SECOND)
     }
 
     /// Purges the applied log entries up to `expired` and those above the size limit, after a snapshot that covers them. A leader defers
