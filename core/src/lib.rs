@@ -80,8 +80,6 @@ pub use settings::{
 pub use shard::replica::Progress;
 #[doc(hidden)]
 pub use throng_raft_store::compact;
-#[doc(hidden)]
-pub use throng_raft_store::{rebuild::extract_store, store::segments::SEGMENTS_DIR};
 pub use throng_raft_store::rebuild::{RecoverOptions, ShardBackup};
 pub use throng_raft_store::{
     BackupDir, BackupReader, ClosedStore, CorruptionKind, OpenError, StoreSummary, is_store, verify,
@@ -89,6 +87,8 @@ pub use throng_raft_store::{
 pub use throng_raft_store::{Contents, Merge, missing_wal, verify_contents, verify_without_wal};
 #[doc(hidden)]
 pub use throng_raft_store::{backup::parts as backup_parts, store::block, transfer};
+#[doc(hidden)]
+pub use throng_raft_store::{rebuild::extract_store, store::segments::SEGMENTS_DIR};
 #[doc(hidden)]
 pub use throng_state::rebuild::dangling::DanglingRefs;
 pub use throng_state::rebuild::incarnation::ClockError;

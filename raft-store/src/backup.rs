@@ -38,7 +38,8 @@ pub use crate::compat::backup::*;
 use crate::lmdb::pages;
 use crate::lmdb::read_only::ReadOnlyStore;
 use crate::store::dir::{self, OpenError};
-use crate::store::sealed::SEALED_FORMAT;
+use crate::store::record::RecordError;
+use crate::store::sealed::{ReadError, SEALED_FORMAT};
 use crate::store::segments::SEGMENTS_DIR;
 use crate::store::spool::Spool;
 use crate::store::{Store, on_flushed};
@@ -86,6 +87,7 @@ impl BackupStream {
         store: Arc<dyn Store>,
         spool: Spool,
         permit: OwnedSemaphorePermit,
+        on_corrupt: Box<dyn FnOnce(&RecordError) + Send>,
     ) -> io::Result<Self> {
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (start, started) = oneshot::channel();
@@ -96,6 +98,11 @@ impl BackupStream {
                 if let Ok(scope) = started.blocking_recv()
                     && let Err(error) = write_backup(&store, spool, scope, &sender)
                 {
+                    if let Some(ReadError::Record(corrupt)) =
+                        error.get_ref().and_then(|cause| cause.downcast_ref())
+                    {
+                        on_corrupt(corrupt);
+                    }
                     // This fails if the receiver is gone, and then there is nobody to report the error to.
                     let _ = sender.blocking_send(Err(error));
                 }

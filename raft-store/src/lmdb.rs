@@ -198,6 +198,11 @@ impl HeedStore {
         Self::open_with(dir, map_bytes, closed::reject_corrupt)
     }
 
+    /// The shards that have segments.
+    pub(crate) fn sealed_shards(&self) -> Vec<ShardId> {
+        self.disk.segments.shard_bytes().into_keys().collect()
+    }
+
     fn open_with(dir: &Path, map_bytes: usize, check: closed::Check) -> Result<Self, OpenError> {
         let directory = StoreDir::open(dir)?;
         let data = dir.join(dir::DATA);

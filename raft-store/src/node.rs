@@ -30,6 +30,7 @@ use crate::state::ShardState;
 use crate::store::dir::{self, OpenError};
 use crate::store::keys::{self, Meta};
 use crate::store::metrics::StoreMetrics;
+use crate::store::record::RecordError;
 use crate::store::spool::Spool;
 use crate::store::{Batch, FailureKind, Store, StoreFailure, Table, flush, submit_and_wait};
 
@@ -96,8 +97,12 @@ impl NodeStore {
     /// Opens or creates the store in a directory. Blocks on file IO.
     pub fn open(dir: &Path, options: &StoreOptions) -> Result<Self, OpenError> {
         let store = Arc::new(HeedStore::open(dir, options.map_bytes)?);
+        let sealed = store.sealed_shards();
         let opened =
             Self::from_store(store, &dir.join("spool")).map_err(|error| OpenError::io(dir, error))?;
+        if let Err(error) = opened.remove_orphans(sealed.into_iter()) {
+            tracing::warn!(%error, "cannot delete the segments of a discarded replica");
+        }
         Ok(Self {
             dir: Some(dir.into()),
             ..opened
@@ -218,7 +223,24 @@ impl NodeStore {
         })?;
         let states: Vec<_> = self.states.lock().values().filter_map(Weak::upgrade).collect();
         states.iter().for_each(ShardState::start_flush);
-        BackupStream::begin(Arc::clone(&self.store), self.spool.clone(), permit)
+        // The key of a corrupt record begins with its shard.
+        let states = Arc::clone(&self.states);
+        let halt = move |error: &RecordError| {
+            let shard = error
+                .key
+                .get(..8)
+                .and_then(|shard| u32::from_str_radix(shard, 16).ok());
+            let state = shard.and_then(|shard| states.lock().get(&ShardId(shard))?.upgrade());
+            if let Some(state) = state {
+                state.health.corrupt_record(&*state.store, error);
+            }
+        };
+        BackupStream::begin(
+            Arc::clone(&self.store),
+            self.spool.clone(),
+            permit,
+            Box::new(halt),
+        )
     }
 
     /// Waits until corruption is detected in the store, and describes it. Also writes the `DAMAGED` marker, so that the check of

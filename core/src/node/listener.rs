@@ -163,7 +163,8 @@ impl Listener {
                 .map_err(|error| error.to_string())
             }
             (BACKUP_LANE, PeerId::Admin) => {
-                let served = backup::serve(self.ctx.cluster.shards.store(), None, None, version, writer).await;
+                let served =
+                    backup::serve(self.ctx.cluster.shards.store(), None, None, version, writer).await;
                 served.map_err(|error| error.to_string())
             }
             (SHARD_BACKUP_LANE, PeerId::Admin) => {

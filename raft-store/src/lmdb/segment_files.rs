@@ -145,6 +145,14 @@ impl SegmentReads for SegmentFiles {
         None
     }
 
+    fn evict(&self, id: SegmentId) {
+        let _closed = self.open.lock().remove(&id);
+        #[cfg(target_os = "linux")]
+        if let Ok(file) = self.file(id) {
+            let _ = rustix::fs::fadvise(&*file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+    }
+
     fn cache(&self) -> Option<&BlockCache> {
         Some(&self.cache)
     }
@@ -196,7 +204,8 @@ impl Segments for SegmentFiles {
                 .entry(id.shard)
                 .and_modify(|total| *total -= bytes);
         }
-        Ok(())
+        drop(catalog);
+        sync_dir(&self.dir)
     }
 
     fn free_bytes(&self) -> u64 {

@@ -1,10 +1,12 @@
 //! Deleting one shard's replica from a store that keeps serving the others.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use throng_protocol::ids::ShardId;
-use throng_protocol::placement::Plane;
+use throng_protocol::placement::{META_SHARD, Plane};
 
 use super::NodeStore;
 use crate::log::put_meta;
@@ -13,10 +15,13 @@ use crate::raft::types::Applied;
 use crate::state::ShardState;
 use crate::store::keys::{self, Meta, STATE_PREFIX};
 use crate::store::segments::SegmentId;
-use crate::store::{Batch, Limit, Table, submit_and_wait};
+use crate::store::{Batch, Limit, Store, Table, submit_and_wait};
 
 /// The metadata records of a Raft log.
 const LOG_RECORDS: [Meta; 4] = [Meta::Vote, Meta::Committed, Meta::Purged, Meta::Member];
+
+/// How often the deletion of segments checks whether their readers have ended.
+const PIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeStore {
     /// Whether the store has any data of a shard.
@@ -50,20 +55,57 @@ impl NodeStore {
         let health = Arc::new(Health::new(self.corruption.clone()));
         let load = move || ShardState::load(shard, plane, store, health, spool);
         self.spool.run(load).await?.delete_stale_generations().await?;
-        // A reader that is left fails. Until the last batch the shard counts as present, so a crash does not leak the files.
-        let store = Arc::clone(&self.store);
-        let remove = move || {
-            let Some(segments) = store.segments() else {
-                return Ok(());
-            };
-            let mut numbers = segments.list(shard).into_keys();
-            numbers.try_for_each(|number| segments.remove(SegmentId { shard, number }))
-        };
-        self.spool.run(remove).await?;
+        self.remove_segments(shard).await?;
 
         let mut batch = Batch::new();
         batch.delete(Table::Meta, keys::meta(shard, Meta::Applied));
         Ok(submit_and_wait(&*self.store, batch).await?)
+    }
+
+    /// Deletes a discarded shard's segments: now, or in the background while an earlier reader or backup may use them.
+    async fn remove_segments(&self, shard: ShardId) -> io::Result<()> {
+        let Some(segments) = self.store.segments() else {
+            return Ok(());
+        };
+        let (numbers, epoch) = (segments.list(shard), segments.pins().advance());
+        let is_released = numbers.is_empty() || segments.pins().is_released(epoch);
+        let (store, spool) = (Arc::downgrade(&self.store), self.spool.clone());
+        let is_pinned = move |store: Arc<dyn Store>| {
+            store
+                .segments()
+                .is_some_and(|segments| !segments.pins().is_released(epoch))
+        };
+        let removal = async move {
+            while !is_released && store.upgrade().is_some_and(is_pinned) {
+                tokio::time::sleep(PIN_POLL_INTERVAL).await;
+            }
+            spool
+                .run(move || {
+                    store
+                        .upgrade()
+                        .map_or(Ok(()), |store| remove(&*store, shard, numbers))
+                })
+                .await
+        };
+        if is_released {
+            return removal.await;
+        }
+        // After an error or a crash, the next start deletes them.
+        tokio::spawn(removal);
+        Ok(())
+    }
+
+    /// Deletes the segments of shards that the store no longer has. A store without the meta shard may have lost its data, and keeps all.
+    pub(super) fn remove_orphans(&self, shards: impl Iterator<Item = ShardId>) -> io::Result<()> {
+        for shard in shards {
+            if let Some(segments) = self.store.segments()
+                && self.has_shard(META_SHARD)?
+                && !self.has_shard(shard)?
+            {
+                remove(&*self.store, shard, segments.list(shard))?;
+            }
+        }
+        Ok(())
     }
 
     fn unused_generation(&self, shard: ShardId) -> io::Result<u32> {
@@ -76,4 +118,13 @@ impl NodeStore {
             .and_then(|(key, _)| key.get(..STATE_PREFIX)?.last_chunk().copied());
         Ok(used.map_or(0, |used| u32::from_be_bytes(used).wrapping_add(1)))
     }
+}
+
+fn remove(store: &dyn Store, shard: ShardId, files: BTreeMap<u64, u64>) -> io::Result<()> {
+    let Some(segments) = store.segments() else {
+        return Ok(());
+    };
+    files
+        .into_keys()
+        .try_for_each(|number| segments.remove(SegmentId { shard, number }))
 }

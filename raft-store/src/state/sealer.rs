@@ -13,6 +13,7 @@
 //! sealer flushes the store and derives its state from the index again; only then does it delete such files.
 
 mod agenda;
+mod commit;
 mod ledger;
 mod rewrite;
 #[cfg(test)]
@@ -25,12 +26,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use throng_planted::injected_bug;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::Instant;
 
 use self::agenda::Agenda;
-use self::ledger::Ledger;
+use self::ledger::{Ledger, live_blocks};
 use self::rewrite::{Plan, Policy, io_failure};
 use super::ShardState;
 use crate::log::{decode_meta, load_meta};
@@ -38,13 +38,10 @@ use crate::raft::types::Applied;
 use crate::store::block::BLOCK_BYTES;
 use crate::store::keys::{self, Meta};
 use crate::store::metrics::SealerStatus;
-use crate::store::sealed::{
-    MARKS_COMPLETE, PURGE_MARKS, ReadError, SEALED_FORMAT, STAGED, StateReads, index_key, prefix_end,
-    put_change,
-};
-use crate::store::segments::{Descriptor, SEGMENT_BYTES, SegmentId, Segments};
+use crate::store::sealed::{ReadError, SEALED_FORMAT, STAGED, StateReads, prefix_end};
+use crate::store::segments::{SEGMENT_BYTES, SegmentId, Segments};
 use crate::store::spool::Spool;
-use crate::store::{Batch, DeferredBatch, Table, closed, flush, submit_and_wait};
+use crate::store::{Batch, Table, closed, flush, submit_and_wait};
 
 /// The pause of a sealer without work, and of one that expects a large flush.
 const IDLE: Duration = Duration::from_secs(1);
@@ -53,12 +50,14 @@ const FLUSH_POLL: Duration = Duration::from_millis(50);
 /// The first and the longest pause after a failed step.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
+/// The time for which a starting replica has the disk to itself before the first sweep; at most an eighth of the sealing age.
+const STARTUP_DELAY: Duration = Duration::from_secs(10);
+
 /// The bytes that wait for the sealer before imports have to wait too. They bound the growth of LMDB's file, which never shrinks.
 const BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The free disk space below which only removals are sealed, and the space that even those leave to LMDB and the WAL.
+/// The free disk space below which only removals are sealed.
 const RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-const REMOVAL_RESERVE_BYTES: u64 = 8 * 1024 * 1024;
 
 /// How long the blocks of an interrupted snapshot transfer wait for the next attempt.
 const STAGED_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -130,12 +129,15 @@ pub struct Sealer {
     state: Arc<ShardState>,
     generation: u32,
     ledger: Ledger,
-    loaded_at: Instant,
+    started_at: Instant,
+    /// When a load has last found newly staged blocks.
+    staged_at: Instant,
     agenda: Agenda,
     /// The segments to delete, each with the last epoch whose readers may use it.
     obsolete: BTreeMap<u64, u64>,
     /// The last segment that was scrubbed, and when.
     scrubbed: (Option<u64>, Instant),
+    oldest_mark_ms: Option<u64>,
     may_grow: bool,
     retry_delay: Duration,
 }
@@ -148,10 +150,12 @@ impl Sealer {
             state,
             generation: 0,
             ledger: Ledger::default(),
-            loaded_at: Instant::now(),
+            started_at: Instant::now(),
+            staged_at: Instant::now(),
             agenda: Agenda::default(),
             obsolete: BTreeMap::new(),
             scrubbed: (None, Instant::now()),
+            oldest_mark_ms: None,
             may_grow: true,
             retry_delay: RETRY_DELAYS.0,
         }
@@ -173,6 +177,7 @@ impl Sealer {
         }
         Box::pin(async move {
             let Ok(mut is_loaded) = Arc::clone(&self.state.maintenance).try_lock_owned() else {
+                self.publish(&options, now_ms, false);
                 return IDLE;
             };
             if self.state.health.reason().is_some() || !(*is_loaded || self.may_seal()) {
@@ -232,7 +237,7 @@ impl Sealer {
         if needs_load {
             self.load(now_ms).await?;
         }
-        if !self.ledger.staged.is_empty() && self.loaded_at.elapsed() >= STAGED_LIFETIME {
+        if !self.ledger.staged.is_empty() && (self.staged_at.elapsed() >= STAGED_LIFETIME || !self.may_grow) {
             self.drop_staged().await?;
         }
         let policy = Policy {
@@ -252,9 +257,12 @@ impl Sealer {
         if !self.may_grow {
             self.check_space().await?;
         }
-        if self.agenda.start_sweep(options.seal_after) {
+        let has_started = self.started_at.elapsed() >= STARTUP_DELAY.min(options.seal_after / 8);
+        if has_started && self.agenda.start_sweep(options.seal_after) {
             self.find_obsolete();
         }
+        // Also before sealing, which fails on a full disk.
+        self.delete_obsolete().await?;
         let mut bytes = self.seal(policy).await?;
         // Compaction would only add files while a transfer keeps the earlier ones.
         if self.delete_obsolete().await? {
@@ -306,12 +314,15 @@ impl Sealer {
             )));
         }
         let shard = state.shard;
-        self.ledger = self
+        let ledger = self
             .read(Box::new(move |state, segments| {
                 Ledger::load(state, shard, &segments.list(shard))
             }))
             .await?;
-        (self.loaded_at, self.agenda) = (Instant::now(), Agenda::default());
+        if ledger.staged != self.ledger.staged {
+            self.staged_at = Instant::now();
+        }
+        (self.ledger, self.agenda) = (ledger, Agenda::default());
         self.obsolete.clear();
         if !self.ledger.has_all_marks && !self.ledger.segments.is_empty() {
             let sparse = self
@@ -405,14 +416,16 @@ impl Sealer {
         if victims.is_empty() {
             return Ok(0);
         }
-        let (count, search) = (victims.len() as u64, self.ledger.search(victims));
+        let (count, victims) = (victims.len() as u64, self.ledger.get_all(&victims));
         let planned = self.read(Box::new(move |state, _| {
             let mut plan = Plan::default();
-            search.run(state, &mut |block, frame| {
-                plan.segment
-                    .push(block.summary.clone(), &frame, block.superseded.clone());
-                plan.replaced.push(block);
-            })?;
+            for victim in victims {
+                for (block, frame) in live_blocks(state, victim)? {
+                    plan.segment
+                        .push(block.summary.clone(), &frame, block.superseded.clone());
+                    plan.replaced.push(block);
+                }
+            }
             Ok(plan)
         }));
         let plan = planned.await?;
@@ -425,163 +438,6 @@ impl Sealer {
             .segments_rewritten
             .fetch_add(count, Ordering::Relaxed);
         Ok(bytes)
-    }
-
-    /// Steps 3 and 4.
-    async fn commit(&mut self, mut plan: Plan, now_ms: u64) -> Result<(), ReadError> {
-        let (shard, mut writer) = (self.state.shard, std::mem::take(&mut plan.segment));
-        let bytes = writer.bytes() as u64;
-        let added = self.files(Box::new(move |segments| {
-            match bytes == 0 || segments.free_bytes() >= bytes + REMOVAL_RESERVE_BYTES {
-                true => writer.write(segments, shard),
-                false => Err(io::ErrorKind::StorageFull.into()),
-            }
-        }));
-        let added = added.await?;
-        let emptied: Vec<u64> = plan
-            .replaced
-            .iter()
-            .filter_map(|block| self.ledger.remove(block))
-            .collect();
-        let mut batch = self.index_changes(&plan, added, bytes, &emptied, now_ms);
-        if injected_bug!("segment_deleted_early") {
-            self.unlink(emptied.clone()).await?;
-        }
-        let (done, durable) = oneshot::channel();
-        let (state, generation) = (&self.state, self.generation);
-        {
-            let flushes = state.flush_log.lock();
-            let newer = flushes
-                .remaining()
-                .ok_or_else(|| io_failure(&io::Error::other("too much was written meanwhile")))?;
-            let size = batch.bytes() + plan.merged.iter().map(|key| key.len()).sum::<usize>();
-            let build = move || {
-                for key in plan
-                    .merged
-                    .iter()
-                    .filter(|key| newer.iter().all(|newer| newer.get(key).is_none()))
-                {
-                    batch.delete(Table::State, keys::state(shard, generation, key));
-                }
-                batch
-            };
-            state.store.submit_late(
-                DeferredBatch::new(size, build),
-                Box::new(|result| drop(done.send(result))),
-            );
-        }
-        if bytes > 0 {
-            state.store.hasten();
-        }
-        durable.await.map_err(|_| closed())??;
-        self.retire(emptied);
-        Ok(())
-    }
-
-    /// Completes the ledger's changes, and returns those of the store's own records.
-    fn index_changes(
-        &mut self,
-        plan: &Plan,
-        added: Vec<Descriptor>,
-        bytes: u64,
-        emptied: &[u64],
-        now_ms: u64,
-    ) -> Batch {
-        let (mut batch, of, ledger) = (
-            Batch::new(),
-            (self.state.shard, self.generation),
-            &mut self.ledger,
-        );
-        let mut change =
-            |key: &[u8], value: Option<&[u8]>| put_change(&mut batch, of, SEALED_FORMAT, key, value);
-        let mark = |number: u64| [&PURGE_MARKS[..], &number.to_be_bytes()].concat();
-        plan.replaced
-            .iter()
-            .for_each(|block| change(&index_key(&block.summary.last), None));
-        emptied.iter().for_each(|number| change(&mark(*number), None));
-        for mut block in added {
-            block
-                .superseded
-                .retain(|number| ledger.segments.contains_key(number));
-            ledger.add(&block, bytes);
-            change(&index_key(&block.summary.last), Some(&block.encode()));
-        }
-        for number in &plan.marks {
-            if let Some(segment) = ledger
-                .segments
-                .get_mut(number)
-                .filter(|segment| segment.marked_ms.is_none())
-            {
-                segment.marked_ms = Some(now_ms);
-                change(&mark(*number), Some(&now_ms.to_be_bytes()));
-            }
-        }
-        if !ledger.segments.is_empty() && !std::mem::replace(&mut ledger.has_all_marks, true) {
-            change(&MARKS_COMPLETE, Some(&[]));
-        }
-        batch
-    }
-
-    /// Runs blocking work on the files, outside any read transaction.
-    async fn files(&self, job: FileJob) -> Result<Vec<Descriptor>, ReadError> {
-        self.check_current()?;
-        let store = Arc::clone(&self.state.store);
-        let work = move || job(store.segments().ok_or(io::ErrorKind::Unsupported)?);
-        self.state
-            .spool
-            .run(work)
-            .await
-            .map_err(|error| io_failure(&error))
-    }
-
-    /// Queues the files to which nothing refers.
-    fn find_obsolete(&mut self) {
-        let files = self
-            .state
-            .store
-            .segments()
-            .map(|segments| segments.list(self.state.shard));
-        let unused = files
-            .unwrap_or_default()
-            .into_keys()
-            .filter(|number| !self.ledger.uses(*number));
-        self.retire(unused.collect());
-    }
-
-    fn retire(&mut self, numbers: Vec<u64>) {
-        if let Some(segments) = self.state.store.segments().filter(|_| !numbers.is_empty()) {
-            let epoch = segments.pins().advance();
-            for number in numbers.into_iter().filter(|number| !self.ledger.uses(*number)) {
-                self.obsolete.entry(number).or_insert(epoch);
-            }
-        }
-    }
-
-    /// Step 5. Returns false if a reader has outlasted a whole step, and still keeps a segment.
-    async fn delete_obsolete(&mut self) -> Result<bool, ReadError> {
-        let store = Arc::clone(&self.state.store);
-        let is_released = |epoch| {
-            store
-                .segments()
-                .is_some_and(|segments| segments.pins().is_released(epoch))
-        };
-        let released = self.obsolete.extract_if(.., |_, epoch| is_released(*epoch));
-        let released: Vec<u64> = released.map(|(number, _)| number).collect();
-        if !released.is_empty() {
-            self.unlink(released).await?;
-        }
-        Ok(self.obsolete.is_empty())
-    }
-
-    async fn unlink(&self, numbers: Vec<u64>) -> Result<(), ReadError> {
-        let shard = self.state.shard;
-        let remove = move |segments: &dyn Segments| {
-            numbers
-                .into_iter()
-                .try_for_each(|number| segments.remove(SegmentId { shard, number }))?;
-            Ok(Vec::new())
-        };
-        self.files(Box::new(remove)).await.map(drop)
     }
 
     /// Checks the next segment when its turn has come. The first one follows from the clock, so that restarts do not starve the others.
@@ -597,13 +453,16 @@ impl Sealer {
                 .iter()
                 .nth((u128::from(now_ms % period) * segments.len() as u128 / u128::from(period)) as usize),
         };
-        let Some((&number, segment)) = next.or(segments.first_key_value()) else {
+        let Some((&number, &segment)) = next.or(segments.first_key_value()) else {
             return Ok(0);
         };
-        let (bytes, search) = (segment.live_bytes, self.ledger.search(vec![number]));
+        let (shard, bytes) = (self.state.shard, segment.live_bytes);
         self.scrubbed = (Some(number), Instant::now());
-        self.read(Box::new(move |state, _| search.run(state, &mut |_, _| {})))
-            .await?;
+        self.read(Box::new(move |state, segments| {
+            segments.evict(SegmentId { shard, number });
+            live_blocks(state, (number, segment)).map(drop)
+        }))
+        .await?;
         self.state
             .store
             .metrics()
@@ -613,13 +472,16 @@ impl Sealer {
         Ok(bytes as usize)
     }
 
-    fn publish(&self, options: &SealOptions, now_ms: u64, has_worked: bool) {
+    fn publish(&mut self, options: &SealOptions, now_ms: u64, has_worked: bool) {
         let (state, segments) = (&self.state, self.ledger.segments.values());
         let segment_bytes = segments.clone().map(|segment| segment.bytes).sum();
-        let marked_ms = segments
+        // A rewritten segment counts until it is deleted.
+        let earlier = self.oldest_mark_ms.filter(|_| !self.obsolete.is_empty());
+        self.oldest_mark_ms = segments
             .filter_map(|segment| segment.marked_ms)
-            .min()
-            .unwrap_or(now_ms);
+            .chain(earlier)
+            .min();
+        let marked_ms = self.oldest_mark_ms.unwrap_or(now_ms);
         let total = || state.store.shard_bytes()?.get(&state.shard).copied();
         let unsealed = self.agenda.has_ranges().then(total).flatten();
         let status = SealerStatus {
@@ -639,8 +501,6 @@ impl Sealer {
             .insert(state.shard, status);
     }
 }
-
-type FileJob = Box<dyn FnOnce(&dyn Segments) -> io::Result<Vec<Descriptor>> + Send>;
 
 impl Drop for Sealer {
     fn drop(&mut self) {

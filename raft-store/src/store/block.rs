@@ -250,6 +250,16 @@ impl Block {
     }
 }
 
+/// The frames of a segment with their offsets, up to the first malformed one.
+pub(crate) fn frames(segment: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let offset = end;
+        end += zstd::zstd_safe::find_frame_compressed_size(&segment[offset..]).ok()?;
+        Some((offset, segment.get(offset..end)?))
+    })
+}
+
 fn invalid(reason: &str) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,

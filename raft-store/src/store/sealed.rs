@@ -25,7 +25,7 @@ use super::keys::{self, MapKey};
 use super::lookup::Lookup;
 use super::merged::order;
 use super::record::{self, RecordError};
-use super::segments::{Descriptor, SEGMENTS_DIR, SegmentId};
+use super::segments::{Descriptor, Location, SEGMENTS_DIR, SegmentId};
 use super::{Batch, FailureKind, Limit, Reads, Records, StoreFailure, Table, dir};
 
 /// The first format with segments and tombstones.
@@ -294,14 +294,25 @@ impl<'a> StateReads<'a> {
             Some(segments) => Ok(segments.try_read(self.shard, at).ok_or(ReadError::Miss)?),
             None => Err(io::ErrorKind::Unsupported.into()),
         };
-        check_frame(self.shard, descriptor, frame)
+        check_frame(self.shard, at, frame)
+    }
+
+    /// Reads a whole segment of this size, unchecked; `None` after any error.
+    pub(crate) fn segment(&self, number: u64, bytes: u64) -> Option<Bytes> {
+        let whole = Location {
+            segment: number,
+            offset: 0,
+            length: bytes.try_into().ok()?,
+            crc: 0,
+        };
+        self.reads.segments()?.read(self.shard, &whole).ok()
     }
 
     /// Reads and decodes a block, bypassing the cache.
     pub(crate) fn block(&self, descriptor: &Descriptor) -> Result<Block, ReadError> {
         let block = Block::decode(&self.frame(descriptor)?);
         self.blocks_read.set(self.blocks_read.get() + 1);
-        block.map_err(|error| damaged(self.shard, descriptor, &error.to_string()))
+        block.map_err(|error| damaged(self.shard, &descriptor.location, &error.to_string()))
     }
 
     fn cached_block(&self, descriptor: &Descriptor) -> Result<Arc<Block>, ReadError> {
@@ -339,33 +350,33 @@ impl<'a> StateReads<'a> {
 /// Verifies the result of reading a block's frame from its segment.
 pub(crate) fn check_frame(
     shard: ShardId,
-    descriptor: &Descriptor,
+    at: &Location,
     read: io::Result<Bytes>,
 ) -> Result<Bytes, ReadError> {
     match read {
-        Ok(frame) if crc32fast::hash(&frame) == descriptor.location.crc => Ok(frame),
-        Ok(_) => Err(damaged(shard, descriptor, "its checksum does not match")),
-        Err(error) if dir::is_corruption(&error) => Err(damaged(shard, descriptor, &error.to_string())),
+        Ok(frame) if crc32fast::hash(&frame) == at.crc => Ok(frame),
+        Ok(_) => Err(damaged(shard, at, "its checksum does not match")),
+        Err(error) if dir::is_corruption(&error) => Err(damaged(shard, at, &error.to_string())),
         // An error such as a missing permission does not mean that the data is corrupt.
         Err(error) => {
-            let text = format!("{} cannot be read: {error}", place(shard, descriptor));
+            let text = format!("{} cannot be read: {error}", place(shard, at));
             Err(StoreFailure::new(FailureKind::Io, text).into())
         }
     }
 }
 
-/// The error for a block that is corrupt or missing.
-pub(crate) fn damaged(shard: ShardId, descriptor: &Descriptor, reason: &str) -> ReadError {
-    let reason = format!("{}: {reason}", place(shard, descriptor));
-    RecordError::new(Table::State, &descriptor.summary.first, reason).into()
+/// The error for a block that is corrupt or missing. Like every key of the store, its key begins with the shard.
+pub(crate) fn damaged(shard: ShardId, at: &Location, reason: &str) -> ReadError {
+    let reason = format!("{}: {reason}", place(shard, at));
+    RecordError::new(Table::State, &shard.0.to_be_bytes(), reason).into()
 }
 
-fn place(shard: ShardId, descriptor: &Descriptor) -> String {
-    let (number, offset) = (descriptor.location.segment, descriptor.location.offset);
-    format!(
-        "the block at byte {offset} of {SEGMENTS_DIR}/{}",
-        SegmentId { shard, number }
-    )
+fn place(shard: ShardId, at: &Location) -> String {
+    let segment = SegmentId {
+        shard,
+        number: at.segment,
+    };
+    format!("the block at byte {} of {SEGMENTS_DIR}/{segment}", at.offset)
 }
 
 /// A position in the unsealed records of a range.

@@ -88,6 +88,9 @@ pub trait SegmentReads {
         self.read(shard, at).ok()
     }
 
+    /// Makes the next read of a segment find its file and its contents on the disk, not in a cache.
+    fn evict(&self, _id: SegmentId) {}
+
     fn cache(&self) -> Option<&BlockCache> {
         None
     }
@@ -101,7 +104,7 @@ pub trait Segments: SegmentReads + Send + Sync {
     /// Writes a segment, and returns its new number once it is durable. A failure does not fail the store.
     fn create(&self, shard: ShardId, contents: &[u8]) -> io::Result<u64>;
 
-    /// Deletes a segment, which may be absent. It may reappear after a power cut.
+    /// Durably deletes a segment, which may be absent.
     fn remove(&self, id: SegmentId) -> io::Result<()>;
 
     /// The room on the disk.

@@ -12,11 +12,10 @@ use throng_state::sealing;
 
 use super::{CHUNK_BYTES, ID_BYTES, KnownBlocks, Part, PartEncoder};
 use crate::store::block::{BLOCK_BYTES, Block, BlockBuilder, BlockId};
-use crate::store::record::RecordError;
-use crate::store::sealed::{INDEX, ReadError, STATE_END, StateReads, Unsealed, prefix_end};
-use crate::store::segments::{Descriptor, Location, SEGMENTS_DIR, SegmentId, SegmentPin};
+use crate::store::sealed::{self, INDEX, STATE_END, StateReads, Unsealed, prefix_end};
+use crate::store::segments::{Descriptor, Location, SegmentPin};
 use crate::store::spool::{Spool, SpoolFile};
-use crate::store::{Limit, Reads, Store, StoreFailure, Table, dir, keys};
+use crate::store::{Limit, Reads, Store, StoreFailure, keys};
 
 /// The compressed unsealed state that a capture holds in memory: some hundred thousand messages. More goes to a temporary file.
 const MEMORY_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -263,16 +262,7 @@ impl Capture {
             }
             Ok(())
         })?;
-        let reason = match frame {
-            Ok(frame) if crc32fast::hash(&frame) == at.crc => return Ok(frame),
-            Ok(_) => "its checksum does not match".to_owned(),
-            Err(error) if dir::is_corruption(&error) => error.to_string(),
-            Err(error) => return Err(error),
-        };
-        let (number, offset) = (at.segment, at.offset);
-        let segment = SegmentId { shard, number };
-        let reason = format!("the block at byte {offset} of {SEGMENTS_DIR}/{segment}: {reason}");
-        Err(ReadError::from(RecordError::new(Table::State, &INDEX, reason)).into())
+        Ok(sealed::check_frame(shard, at, frame)?)
     }
 }
 

@@ -9,6 +9,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "models arrivals, service times and retry delays on a paused clock",
     ),
     (
+        "raft-store/src/state/sealer/tests.rs",
+        "varies the time between a flush and a step on a paused clock",
+    ),
+    (
         "gateway/src/upstream/list_window.rs",
         "models the duration of a list on a paused clock",
     ),

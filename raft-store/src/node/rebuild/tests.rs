@@ -6,7 +6,7 @@ use throng_state::record::{ChannelRecord, InboxRecord, MapRecord, Record as _};
 use throng_state::testing::MapView;
 
 use super::*;
-use crate::SimDisk;
+use crate::sim_disk::SimDisk;
 use crate::store::block::BlockBuilder;
 use crate::store::sealed::{SEALED_FORMAT, index_key};
 use crate::store::segments::SegmentWriter;

@@ -18,6 +18,9 @@ const HINTS_MAX: usize = 65_536;
 /// The time between two sweeps is an eighth of the sealing age, within these bounds.
 const SWEEP_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
 
+/// The old records after which a sweep starts early, as in an import. Ordinary edits take long to reach it.
+const EARLY_SWEEP_RECORDS: usize = 4_096;
+
 /// Early sweeps read at most this many bytes per second on average, so that they take little of an import's CPU time.
 const EARLY_SWEEP_BYTES_PER_SECOND: u64 = 4 * 1024 * 1024;
 
@@ -35,8 +38,10 @@ pub(super) struct Agenda {
     swept_records: u64,
     /// The end of the last sweep; `None` makes the next one due.
     swept_at: Option<Instant>,
-    /// Whether old index records were written, which only a sweep seals: they are scattered over their tables.
-    wants_sweep: bool,
+    /// Whether the sweep is the first one, or was requested. Only those may find more than the history of one interval.
+    may_find_backlog: bool,
+    /// An estimate of the old index records since the last sweep. Only a sweep seals those, because they are scattered.
+    unswept_records: usize,
     /// Whether the last step was one of the sweep. The two kinds take turns.
     is_sweeping: bool,
 }
@@ -45,21 +50,23 @@ impl Agenda {
     /// Notes the work that a durable flush has caused.
     pub fn add(&mut self, records: &Records, policy: &Policy) {
         let mut has_young_entries = false;
-        let mut has_index_records = false;
+        let mut index_records = 0;
         for table in sealing::TABLES {
             for (key, value) in records.range(&[table], &[table + 1]) {
                 match value {
-                    Some(_) if table != sealing::ENTRIES => has_index_records = true,
+                    Some(_) if table != sealing::ENTRIES => index_records += 1,
                     Some(value) if !policy.is_old_entry(key, value) => has_young_entries = true,
                     _ => {
-                        self.wants_sweep |= value.is_some();
+                        self.unswept_records += usize::from(value.is_some());
                         self.hint(key, value.map_or(0, <[u8]>::len));
                     }
                 }
             }
         }
         // A backfill indexes old entries.
-        self.wants_sweep |= has_index_records && !has_young_entries;
+        if !has_young_entries {
+            self.unswept_records += index_records;
+        }
     }
 
     fn hint(&mut self, key: &[u8], value_bytes: usize) {
@@ -71,9 +78,13 @@ impl Agenda {
             Some((first, _)) if key < *first => *first = key,
             Some((_, last)) if key > *last => *last = key,
             Some(_) => {}
-            None if is_full => self.wants_sweep = true,
+            None if is_full => self.unswept_records += EARLY_SWEEP_RECORDS,
             None => drop(self.hints.insert(prefix, (key.clone(), key))),
         }
+    }
+
+    fn wants_sweep(&self) -> bool {
+        self.unswept_records >= EARLY_SWEEP_RECORDS
     }
 
     /// Makes a sweep due now.
@@ -85,7 +96,7 @@ impl Agenda {
     pub fn start_sweep(&mut self, age: Duration) -> bool {
         let (shortest, longest) = SWEEP_INTERVALS;
         let mut interval = (age / 8).min(longest);
-        if self.wants_sweep {
+        if self.wants_sweep() {
             interval = interval.min(Duration::from_secs(
                 self.swept_bytes / EARLY_SWEEP_BYTES_PER_SECOND,
             ));
@@ -104,7 +115,8 @@ impl Agenda {
             )
         };
         self.sweep = sealing::TABLES.map(range).into();
-        (self.swept_bytes, self.swept_records, self.wants_sweep) = (0, 0, false);
+        (self.swept_bytes, self.swept_records, self.unswept_records) = (0, 0, 0);
+        self.may_find_backlog = self.swept_at.is_none();
         true
     }
 
@@ -146,7 +158,7 @@ impl Agenda {
     }
 
     pub fn is_settled(&self) -> bool {
-        !self.has_ranges() && !self.wants_sweep
+        !self.has_ranges() && !self.wants_sweep() && self.swept_at.is_some()
     }
 
     /// The bytes of the hinted records.
@@ -157,6 +169,7 @@ impl Agenda {
     /// The progress in percent of a sweep that has much to seal, given the bytes that are still unsealed.
     pub fn progress(&self, unsealed_bytes: u64) -> Option<u8> {
         let percent = self.swept_bytes * 100 / (self.swept_bytes + unsealed_bytes).max(1);
-        (!self.sweep.is_empty() && self.swept_records > 0).then_some(percent.min(99) as u8)
+        (self.may_find_backlog && !self.sweep.is_empty() && self.swept_records > 0)
+            .then_some(percent.min(99) as u8)
     }
 }

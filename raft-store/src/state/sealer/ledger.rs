@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use throng_protocol::ids::ShardId;
 
-use crate::store::keys::successor;
-use crate::store::sealed::{
-    self, INDEX, MARKS_COMPLETE, PURGE_MARKS, ReadError, STAGED, StateReads, index_key,
-};
-use crate::store::segments::Descriptor;
+use crate::store::block::{Block, frames};
+use crate::store::sealed::{self, INDEX, MARKS_COMPLETE, PURGE_MARKS, ReadError, STAGED, StateReads};
+use crate::store::segments::{Descriptor, Location};
 
 /// A segment is compacted once this fraction of it is dead, which bounds both the wasted space and the write amplification.
 const DEAD_DIVISOR: u64 = 8;
+
+/// The same for a segment with a purge mark, which has to be rewritten soon anyway.
+const MARKED_DEAD_DIVISOR: u64 = 32;
 
 /// Segments below this fraction of the usual size are merged, once there are [`SMALL_SEGMENTS_MAX`].
 const SMALL_DIVISOR: u64 = 4;
@@ -28,14 +29,12 @@ pub(super) struct Ledger {
     pub has_all_marks: bool,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Segment {
     pub bytes: u64,
     pub live_bytes: u64,
     /// Since when it has had removed records, in Unix milliseconds.
     pub marked_ms: Option<u64>,
-    /// The lowest and the highest key under which the index may have its blocks.
-    keys: (Bytes, Bytes),
 }
 
 impl Ledger {
@@ -52,7 +51,7 @@ impl Ledger {
             ledger.add(&block, bytes.unwrap_or(0));
             if bytes < Some(u64::from(block.location.offset) + u64::from(block.location.length)) {
                 lost.get_or_insert_with(|| {
-                    sealed::damaged(shard, &block, "the file is missing or truncated")
+                    sealed::damaged(shard, &block.location, "the file is missing or truncated")
                 });
             }
         })?;
@@ -75,22 +74,12 @@ impl Ledger {
 
     /// Accounts for a block that has entered the index, in a segment of `bytes`.
     pub fn add(&mut self, block: &Descriptor, bytes: u64) {
-        let last = &block.summary.last;
-        let segment = self
-            .segments
-            .entry(block.location.segment)
-            .or_insert_with(|| Segment {
-                bytes,
-                live_bytes: 0,
-                marked_ms: None,
-                keys: (last.clone(), last.clone()),
-            });
+        let segment = self.segments.entry(block.location.segment).or_insert(Segment {
+            bytes,
+            live_bytes: 0,
+            marked_ms: None,
+        });
         segment.live_bytes += u64::from(block.location.length);
-        if *last < segment.keys.0 {
-            segment.keys.0 = last.clone();
-        } else if *last > segment.keys.1 {
-            segment.keys.1 = last.clone();
-        }
     }
 
     /// Accounts for a block that has left the index. Returns its segment if that has no live block left.
@@ -121,7 +110,8 @@ impl Ledger {
         let is_small = |segment: &Segment| segment.bytes < segment_bytes / SMALL_DIVISOR;
         let merges = self.segments.values().filter(|segment| is_small(segment)).count() >= SMALL_SEGMENTS_MAX;
         let is_sparse = |segment: &Segment| {
-            segment.bytes.saturating_sub(segment.live_bytes) > segment.bytes / DEAD_DIVISOR
+            let divisor = segment.marked_ms.map_or(DEAD_DIVISOR, |_| MARKED_DEAD_DIVISOR);
+            segment.bytes.saturating_sub(segment.live_bytes) > segment.bytes / divisor
         };
         self.select(
             &|segment| is_sparse(segment) || merges && is_small(segment),
@@ -141,47 +131,41 @@ impl Ledger {
         fitting.map(|(number, _)| *number).collect()
     }
 
-    /// A search for the live blocks of some segments.
-    pub fn search(&self, numbers: Vec<u64>) -> BlockSearch {
-        let keys = || {
-            numbers
-                .iter()
-                .filter_map(|number| self.segments.get(number))
-                .map(|segment| &segment.keys)
+    /// The segments with these numbers.
+    pub fn get_all(&self, numbers: &[u64]) -> Vec<(u64, Segment)> {
+        let get = |number: &u64| Some((*number, *self.segments.get(number)?));
+        numbers.iter().filter_map(get).collect()
+    }
+}
+
+/// The live blocks of a segment, with their checked frames. Each frame's last key leads to its descriptor, so the cost does not grow
+/// with the index.
+pub(super) fn live_blocks(
+    state: &StateReads<'_>,
+    (number, segment): (u64, Segment),
+) -> Result<Vec<(Descriptor, Bytes)>, ReadError> {
+    let (mut blocks, mut live_bytes) = (Vec::new(), 0);
+    let contents = state.segment(number, segment.bytes).unwrap_or_default();
+    for (offset, frame) in frames(&contents) {
+        let Ok(block) = Block::decode(frame) else { break };
+        let descriptor = state.block_from(block.record(block.count() - 1).0)?;
+        let is_here = |at: &Location| {
+            (at.segment, at.offset as usize, at.crc) == (number, offset, crc32fast::hash(frame))
         };
-        let (low, high) = (keys().map(|keys| &keys.0).min(), keys().map(|keys| &keys.1).max());
-        BlockSearch {
-            range: low
-                .zip(high)
-                .map(|(low, high)| (index_key(low), index_key(&successor(high)))),
-            numbers,
+        if let Some(descriptor) = descriptor.filter(|descriptor| is_here(&descriptor.location)) {
+            live_bytes += frame.len() as u64;
+            blocks.push((descriptor, contents.slice_ref(frame)));
         }
     }
-}
-
-/// The part of the index that has the blocks of some segments.
-pub(super) struct BlockSearch {
-    numbers: Vec<u64>,
-    range: Option<(Vec<u8>, Vec<u8>)>,
-}
-
-impl BlockSearch {
-    /// Visits the blocks with their checked frames, in key order.
-    pub fn run(
-        &self,
-        state: &StateReads<'_>,
-        visit: &mut dyn FnMut(Descriptor, Bytes),
-    ) -> Result<(), ReadError> {
-        let Some((from, to)) = &self.range else {
-            return Ok(());
-        };
-        state.for_each_unsealed((from, to), &mut |record| {
-            let block = state.descriptor(&record)?;
-            if self.numbers.contains(&block.location.segment) {
-                let frame = state.frame(&block)?;
-                visit(block, frame);
-            }
-            Ok(())
-        })
+    if live_bytes == segment.live_bytes {
+        return Ok(blocks);
     }
+    // The file is damaged, which matters only if it affects a live block.
+    let mut live = Vec::new();
+    state.for_each_block(INDEX, &mut |block| {
+        live.extend(Some(block).filter(|block| block.location.segment == number))
+    })?;
+    live.into_iter()
+        .map(|block| state.frame(&block).map(|frame| (block, frame)))
+        .collect()
 }

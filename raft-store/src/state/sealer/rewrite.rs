@@ -97,7 +97,7 @@ pub(super) fn plan(state: &StateReads<'_>, policy: Policy, ranges: &mut Ranges) 
             .scan_unsealed((&cursor, to), Limit::records(1), false)?
             .pop()
         {
-            Some((key, _)) => cursor = merge.seal_from(key)?,
+            Some(first) => cursor = merge.seal_from(first, to)?,
             None => drop(ranges.pop_front()),
         }
     }
@@ -116,7 +116,7 @@ impl Merge<'_> {
     }
 
     /// Handles the keys from `key` on that one block owns. Returns the key after them, or after the last one within the budget.
-    fn seal_from(&mut self, key: Bytes) -> Result<Bytes, ReadError> {
+    fn seal_from(&mut self, (key, value): Unsealed, to: &Bytes) -> Result<Bytes, ReadError> {
         let table = key[0];
         let in_table = |block: &Descriptor| block.summary.first.first() == Some(&table);
         let mut end = Bytes::copy_from_slice(&[table + 1]);
@@ -130,6 +130,18 @@ impl Merge<'_> {
             }
             None => self.state.block_before(&[table], &key)?,
         };
+        if value.is_none() && *to < end {
+            // The deletion of a young record does not need a look at the rest, which may be all unsealed records of the table.
+            let (records, cursor) = self.collect(owner.as_ref(), key.clone(), to.clone())?;
+            let is_covered = |key: &[u8]| owner.as_ref().is_some_and(|owner| owner.summary.covers(key));
+            if records
+                .iter()
+                .all(|(key, value)| value.is_none() && !is_covered(key))
+            {
+                self.plan.merged.extend(records.into_iter().map(|(key, _)| key));
+                return Ok(cursor);
+            }
+        }
         let (mut records, cursor) = self.collect(owner.as_ref(), key, end)?;
         if self.is_due(owner.as_ref(), &records) {
             self.rewrite(owner, &records)?;

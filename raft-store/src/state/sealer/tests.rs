@@ -55,6 +55,7 @@ impl Rig {
             model: BTreeMap::new(),
             now_ms: NOW_MS,
         };
+        rig.sealer.started_at -= STARTUP_DELAY;
         let level = ClusterVersionRecord { level: 5 }.encode(SEALED_FORMAT);
         rig.set(&throng_state::keys::cluster_version(), Some(level.to_vec()));
         rig
@@ -227,6 +228,8 @@ async fn reads_equal_a_map_while_changes_race_with_steps_that_may_be_cancelled()
 async fn removed_text_leaves_its_block_and_all_earlier_copies_by_the_deadline_despite_a_restart() {
     let disk = SimDisk::new(1);
     let mut rig = Rig::simulated(&disk).await;
+    // The dead blocks are too small to cause a compaction by themselves.
+    rig.options.block_bytes = 32;
     rig.fill(1, 300);
     rig.fill(2, 1);
     rig.settle().await;
@@ -332,7 +335,7 @@ async fn deleted_history_returns_its_files_once_the_earlier_readers_have_ended()
 
 #[tokio::test]
 async fn a_damaged_or_missing_segment_stops_the_replica_when_it_is_read_scrubbed_or_loaded() {
-    for finder in ["read", "scrub", "load"] {
+    for finder in ["read", "scrub", "scrub of a missing file", "load"] {
         let dir = tempfile::tempdir().unwrap();
         let mut rig = Rig::on_disk(dir.path()).await;
         rig.fill(1, 5);
@@ -343,11 +346,16 @@ async fn a_damaged_or_missing_segment_stops_the_replica_when_it_is_read_scrubbed
             .unwrap()
             .unwrap();
         let mut contents = std::fs::read(file.path()).unwrap();
-        contents[20] ^= 1;
+        contents[20] ^= u8::from(finder != "scrub of a missing file");
         std::fs::write(file.path(), contents).unwrap();
         match finder {
             "read" => assert!(rig.state.with_view(|view| view.get(&entry_key(1, 1))).is_err()),
-            "scrub" => {
+            "scrub" | "scrub of a missing file" => {
+                if finder != "scrub" {
+                    // The read leaves the file open.
+                    rig.check(&mut Random::new(1));
+                    std::fs::remove_file(file.path()).unwrap();
+                }
                 rig.options.scrub_interval = Duration::ZERO;
                 rig.step().await;
             }
@@ -363,6 +371,45 @@ async fn a_damaged_or_missing_segment_stops_the_replica_when_it_is_read_scrubbed
             reason.contains(file.file_name().to_str().unwrap()),
             "{finder}: {reason}"
         );
-        assert_eq!(file.path().exists(), finder != "load");
+        assert_eq!(file.path().exists(), matches!(finder, "read" | "scrub"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_discard_leaves_the_segments_to_earlier_readers_until_they_end() {
+    let mut rig = Rig::simulated(&SimDisk::new(1)).await;
+    rig.fill(1, 50);
+    rig.settle().await;
+    let node = crate::node::NodeStore::in_memory(Arc::clone(&rig.state.store));
+    let pin = rig.state.store.segments().unwrap().pin();
+    node.discard(SHARD, Plane::Message).await.unwrap();
+    assert!(!rig.files().is_empty());
+    drop(pin);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(rig.files().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleting_a_young_entry_does_not_read_the_other_channels() {
+    let mut rig = Rig::simulated(&SimDisk::new(1)).await;
+    (1..=500).for_each(|channel| rig.set(&entry_key(channel, 1), entry(NOW_MS, "young")));
+    rig.settle().await;
+    rig.set(&entry_key(1, 1), None);
+    rig.flush().await;
+    let policy = Policy {
+        now_ms: NOW_MS,
+        age_ms: 1,
+        block_bytes: 512,
+        budget: usize::MAX,
+        may_grow: true,
+    };
+    let mut ranges = [(entry_key(1, 1), entry_key(1, 2))].into();
+    let plan = rig
+        .sealer
+        .read(Box::new(move |state, _| {
+            rewrite::plan(state, policy, &mut ranges)
+        }))
+        .await
+        .unwrap();
+    assert_eq!((plan.merged, plan.unsealed_bytes), (vec![entry_key(1, 1)], 17));
 }
