@@ -56,6 +56,7 @@ pub fn add(samples: &mut Samples) {
         ShardBackupRequest::Ends,
         ShardBackupRequest::Copy(shard),
         ShardBackupRequest::HoldErasures,
+        ShardBackupRequest::CopyExcept(Some(shard)),
     ]);
     samples.messages(vec![LogEnd { term: 2, index: 20 }]);
 }
