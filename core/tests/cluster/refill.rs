@@ -235,7 +235,8 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_refill_resumes_after_its_sender_is_killed() {
-    let mut town = Town::start(2, |settings| {
+    // Far more than the chunks in flight, which the receiver still takes after the kill.
+    let mut town = Town::start(6, |settings| {
         settings.storage.log_max_age_seconds = 1;
         settings.storage.snapshot_bytes_per_second = 256 * 1024;
     })
