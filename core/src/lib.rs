@@ -78,8 +78,6 @@ pub use settings::{
     SearchEngine, SearchSettings, StorageSettings, Timings,
 };
 pub use shard::replica::Progress;
-#[doc(hidden)]
-pub use throng_raft_store::compact;
 pub use throng_raft_store::rebuild::{RecoverOptions, ShardBackup};
 pub use throng_raft_store::{
     BackupDir, BackupReader, ClosedStore, CorruptionKind, OpenError, StoreSummary, is_store, verify,
@@ -87,6 +85,8 @@ pub use throng_raft_store::{
 pub use throng_raft_store::{Contents, Merge, missing_wal, verify_contents, verify_without_wal};
 #[doc(hidden)]
 pub use throng_raft_store::{backup::parts as backup_parts, store::block, transfer};
+#[doc(hidden)]
+pub use throng_raft_store::{compact, is_unfinished_backup};
 #[doc(hidden)]
 pub use throng_raft_store::{rebuild::extract_store, store::segments::SEGMENTS_DIR};
 #[doc(hidden)]

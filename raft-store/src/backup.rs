@@ -385,12 +385,12 @@ impl BackupDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => true,
             Err(error) => return Err(io_error(error)),
         };
-        if !is_new && !is_unfinished(dir) {
+        if !is_new && !is_unfinished_backup(dir) {
             return Err(not_empty());
         }
         let lock = dir::lock(dir)?;
         // The previous holder of the lock may have finished a backup.
-        if dir.join(dir::FORMAT_FILE).exists() && !is_unfinished(dir) {
+        if dir.join(dir::FORMAT_FILE).exists() && !is_unfinished_backup(dir) {
             return Err(not_empty());
         }
         dir::write_format(dir, UNFINISHED).map_err(io_error)?;
@@ -471,6 +471,6 @@ impl BackupDir {
 }
 
 /// Whether a directory contains an interrupted backup, as after Ctrl-C.
-fn is_unfinished(dir: &Path) -> bool {
+pub fn is_unfinished_backup(dir: &Path) -> bool {
     fs::read_to_string(dir.join(dir::FORMAT_FILE)).is_ok_and(|text| text.trim_end() == UNFINISHED)
 }

@@ -110,6 +110,8 @@ pub mod types {
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
+#[doc(hidden)]
+pub use backup::is_unfinished_backup;
 pub use backup::merge::Merge;
 pub use backup::verify::{
     Contents, StoreSummary, VerifyError, is_store, verify, verify_contents, verify_without_wal,

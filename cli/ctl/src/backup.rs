@@ -140,6 +140,13 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     };
     if args.incremental.is_some() {
         let repository = Repository::at(dir)?;
+        if is_single_object(dir).await {
+            return Err(Failure::usage(
+                "an ordinary backup has this name",
+                &repository.location,
+                "choose another prefix for the repository",
+            ));
+        }
         let admin = Admin::connect(&ClusterFile::read(&args.cluster)?)
             .await?
             .discover()
@@ -179,6 +186,15 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
+/// Whether `location` is the URL of an ordinary backup. An error is left to the caller's next request.
+pub async fn is_single_object(location: &Path) -> bool {
+    let url = location.to_str().filter(|url| strip_scheme(url).is_some());
+    match url.map(Object::at) {
+        Some(Ok(object)) => object.exists().await.unwrap_or(false),
+        _ => false,
+    }
+}
+
 async fn record_backup(admin: &Admin) {
     if let Err(reason) = admin.record_backup().await {
         output::note(format_args!(
@@ -194,6 +210,13 @@ async fn back_up_to_s3(
     url: &str,
     object: &Object,
 ) -> Result<BackupReport, Failure> {
+    if Repository::exists(Path::new(url)).await {
+        return Err(Failure::usage(
+            "this name is the prefix of a repository of incremental backups",
+            url,
+            "choose another name, or add to the repository with --incremental",
+        ));
+    }
     if object.exists().await.map_err(s3::failure)? {
         return Err(Failure::usage(
             "an object of this name already exists",
@@ -284,7 +307,8 @@ pub async fn verify_backup(dir: &Path) -> Result<Contents, Failure> {
 
 /// The nodes that a backup is copied from.
 enum Sources {
-    Node(NodeId),
+    /// With the shards of the cluster map.
+    Node(NodeId, Vec<ShardId>),
     Gathered {
         inventory: Box<ReplicaInventory>,
         allow_missing: bool,
@@ -319,7 +343,7 @@ async fn choose_sources(
                 allow_missing: false,
             }
         }
-        Some(node) => Sources::Node(node),
+        Some(node) => Sources::Node(node, inventory.mapped_shards()),
         None => Sources::Gathered {
             inventory: Box::new(inventory),
             allow_missing: scope.allow_missing,
@@ -330,7 +354,7 @@ async fn choose_sources(
 /// Backs up the cluster into a new directory.
 pub async fn copy(admin: &Admin, scope: Scope, dir: &Path) -> Result<BackupReport, Failure> {
     let report = match choose_sources(admin, scope, None, dir).await? {
-        Sources::Node(node) => copy_node(admin, node, dir).await?,
+        Sources::Node(node, _) => copy_node(admin, node, dir).await?,
         Sources::Gathered {
             inventory,
             allow_missing,
@@ -388,11 +412,8 @@ async fn download(admin: &Admin, node: NodeId, only: Option<ShardId>, dir: &Path
             }
             BackupEvent::Done => break,
             BackupEvent::Failed(reason) => {
-                return Err(Failure::new(
-                    format!("core-{node} aborted the backup: {reason}"),
-                    dir.display().to_string(),
-                    "retry; the incomplete backup in the directory will be overwritten",
-                ));
+                let retry = "retry; the incomplete backup in the directory will be overwritten";
+                return Err(abort_error(node, &reason, &dir.display().to_string(), retry));
             }
         }
     }
@@ -417,6 +438,21 @@ async fn await_applied(admin: &Admin, node: NodeId, target: &BTreeMap<u32, u64>)
         }
         tokio::time::sleep(CATCH_UP_POLL_INTERVAL).await;
     }
+}
+
+/// A node has aborted a backup. `retry` is the remedy, unless its store is damaged.
+fn abort_error(node: NodeId, reason: &str, location: &str, retry: &str) -> Failure {
+    let next = match reason.contains(" is damaged") {
+        true => {
+            "back up another core node; if there is none, see docs/operate/troubleshooting.md#damaged-or-missing-segment"
+        }
+        false => retry,
+    };
+    Failure::new(
+        format!("core-{node} aborted the backup: {reason}"),
+        location,
+        next,
+    )
 }
 
 fn lag_error(node: NodeId, dir: &Path, missing: &str) -> Failure {

@@ -10,9 +10,9 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 use throng_server::store_check::shard_list;
 
-use crate::backup::megabytes;
 use crate::repository::prune::Plan;
 use crate::repository::{Manifest, Repository};
+use crate::shards::show::size;
 
 /// The subcommands of `throng ctl backups`.
 #[derive(Debug, Clone, Subcommand)]
@@ -32,11 +32,14 @@ pub enum BackupsCommand {
         #[command(flatten)]
         args: RepositoryArgs,
         /// Keep the latest N complete backups and all later ones [default: all]
-        #[arg(long, value_name = "N")]
+        #[arg(long, value_name = "N", value_parser = parse_keep)]
         keep: Option<NonZeroUsize>,
         /// Show what would be deleted
         #[arg(long)]
         dry_run: bool,
+        /// Do not read the latest complete backup before deleting older ones
+        #[arg(long)]
+        no_verify: bool,
     },
 }
 
@@ -51,13 +54,23 @@ pub struct RepositoryArgs {
     json: bool,
 }
 
+fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse()
+        .map_err(|_| "pass a number of at least 1: the latest backup is always kept")
+}
+
 pub async fn run(command: BackupsCommand) -> Result<Exit, Failure> {
     match command {
         BackupsCommand::List(args) => list(&args).await,
         BackupsCommand::Verify { args, backup } => {
             verify(&args.repository, backup.as_deref(), args.json).await
         }
-        BackupsCommand::Prune { args, keep, dry_run } => prune(&args, keep, dry_run).await,
+        BackupsCommand::Prune {
+            args,
+            keep,
+            dry_run,
+            no_verify,
+        } => prune(&args, keep, dry_run, no_verify).await,
     }
 }
 
@@ -72,9 +85,9 @@ async fn list(args: &RepositoryArgs) -> Result<Exit, Failure> {
         match (manifest, args.json) {
             (Ok(manifest), true) => output::print(to_json(&manifest)),
             (Ok(manifest), false) => output::print(format_args!(
-                "{name}  {}  {} MB{}",
+                "{name}  {}  {}{}",
                 timestamp(manifest.created_ms),
-                megabytes(manifest.bytes()),
+                size(Some(manifest.bytes())),
                 shortcomings(&manifest)
             )),
             (Err(damage), true) => output::print(json!({"name": name, "damage": [damage]})),
@@ -120,9 +133,17 @@ pub async fn verify(location: &Path, only: Option<&str>, as_json: bool) -> Resul
     Ok(exit)
 }
 
-async fn prune(args: &RepositoryArgs, keep: Option<NonZeroUsize>, dry_run: bool) -> Result<Exit, Failure> {
+async fn prune(
+    args: &RepositoryArgs,
+    keep: Option<NonZeroUsize>,
+    dry_run: bool,
+    no_verify: bool,
+) -> Result<Exit, Failure> {
     let repository = Repository::at(&args.repository)?;
     let plan = Plan::new(&repository, keep).await?;
+    if !no_verify {
+        plan.verify_survivor(&repository).await?;
+    }
     if !dry_run {
         plan.execute(&repository).await?;
     }
@@ -138,8 +159,8 @@ async fn prune(args: &RepositoryArgs, keep: Option<NonZeroUsize>, dry_run: bool)
         output::print(format_args!("{verb} {name}"));
     }
     output::print(format_args!(
-        "{verb} {files} files ({} MB); backups kept: {}",
-        megabytes(plan.bytes),
+        "{verb} {files} files ({}); backups kept: {}",
+        size(Some(plan.bytes)),
         kept.len()
     ));
     Ok(Exit::Holds)

@@ -12,8 +12,8 @@ use throng_output::output;
 use throng_protocol::sort;
 use throng_server::store_check::{StoreCheck, describe, verify_isolated, warn_without_quorum};
 
-use crate::backups;
 use crate::repository::Repository;
+use crate::{backup, backups};
 
 const PERMANENT_HINT: &str = "But an earlier recovery has left its shards inconsistent. To repair the cluster, run `throng ctl upgrade finish` if it is \
                        below version 3, stop its edges, take a backup, and restore that with `throng ctl recover --copy`";
@@ -60,6 +60,13 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     if args.here {
         output::print(serde_json::to_string(&verify_in_process(dir, args.without_wal)?).unwrap_or_default());
         return Ok(Exit::Holds);
+    }
+    if backup::is_single_object(dir).await {
+        return Err(Failure::usage(
+            "an ordinary backup cannot be verified in its bucket",
+            dir.display().to_string(),
+            "download it with `throng ctl fetch`, which also verifies it",
+        ));
     }
     if dir.to_str().and_then(strip_scheme).is_some() || Repository::exists(dir).await {
         return backups::verify(dir, None, args.json).await;

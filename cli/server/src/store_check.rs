@@ -115,6 +115,10 @@ impl fmt::Display for StoreCheck {
                 "{store} is corrupt: {corruption}\n  Put the files `journal-*` back. If they are lost, a node with healthy peers rebuilds \
                  itself at its start; otherwise its log names the recovery, which loses the last writes."
             ),
+            _ if throng_core::is_unfinished_backup(&self.store) => write!(
+                f,
+                "{store} is an unfinished backup\n  Repeat the `throng ctl backup` or `throng ctl fetch` that wrote it."
+            ),
             (corruption, _) => write!(
                 f,
                 "{store} is corrupt: {}\n  Do not start a node on it. Rebuild a node with healthy peers by starting it on an empty data \
@@ -132,7 +136,7 @@ pub(crate) fn intact_store(store: &Path) -> Result<Contents, Failure> {
         return Err(Failure::usage(
             "the directory contains no store",
             location,
-            "pass a backup with --copy, or correct `data` and --id",
+            "pass a backup with --copy, or correct `data` and --id. A repository of incremental backups needs `throng ctl fetch` first",
         ));
     }
     let StoreCheck {

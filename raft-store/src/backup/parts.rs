@@ -22,7 +22,7 @@ pub fn verify_block(id: BlockId, frame: &[u8]) -> io::Result<()> {
     transfer::verify(id, frame).map(drop)
 }
 
-/// The last log entry in the parts of one shard, whose Raft records must be intact.
+/// The last log entry in the parts of one shard, whose Raft records must be intact and consistent.
 pub fn log_end(shard: ShardId, parts: &[Part]) -> io::Result<Option<LogPosition>> {
     let mut batch = Batch::new();
     for part in parts {
@@ -38,6 +38,8 @@ pub fn log_end(shard: ShardId, parts: &[Part]) -> io::Result<Option<LogPosition>
     }
     let mut image = Image::default();
     image.apply(&batch);
+    let replica = inspect::shard(&image, shard).map_err(io::Error::other)?;
+    replica.check().map_err(io::Error::other)?;
     inspect::log_end(&image, shard).map_err(io::Error::other)
 }
 
@@ -48,5 +50,22 @@ pub fn mark_gathered(parts: &mut [Part], has_quorum: bool) {
         let value = record::seal(&marker, &[u8::from(has_quorum)]);
         meta.retain(|(key, _)| *key != marker);
         meta.insert(meta.partition_point(|(key, _)| *key < marker), (marker, value));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::encoding;
+    use crate::raft::types::log_id;
+
+    #[test]
+    fn a_log_that_is_purged_beyond_the_state_is_refused() {
+        let shard = ShardId(101);
+        let key = keys::meta(shard, Meta::Purged);
+        let value = record::seal(&key, &encoding::encode(&log_id(1, 5)));
+        let (meta, log) = (vec![(key, value)], Vec::new());
+        let error = log_end(shard, &[Part::Shard { shard, meta, log }]).unwrap_err();
+        assert!(error.to_string().contains("purged"), "{error}");
     }
 }

@@ -15,16 +15,20 @@ use throng_protocol::cluster::{BackupEvent, ShardBackupRequest};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::META_SHARD;
+use throng_server::store_check::shard_list;
 
-use super::{Scope, Sources, await_current, builder, choose_sources, lag_error, megabytes, missing};
+use super::{Scope, Sources, abort_error, await_current, builder, choose_sources, lag_error, missing};
 use crate::backups;
 use crate::repository::{Download, Repository, ShardCopy, Writer};
+use crate::shards::show::size;
 
 /// A download is repeated if it finds corrupt packs. The repetition reads no old pack that the first has not checked.
 const ATTEMPTS_MAX: usize = 3;
 
 /// A node sends one backup at a time, and gives this reason for refusing another.
 const BUSY: &str = "another backup of this store is in progress";
+
+const RESUME: &str = "run the command again to resume the backup";
 
 /// The seconds between requests to a busy node. They outlast the 30 s after which a node abandons the backup of a killed command.
 const BUSY_PAUSES: [u64; 8] = [1, 2, 4, 4, 8, 8, 8, 8];
@@ -66,11 +70,11 @@ pub(super) async fn run(
         output::print(report);
     } else {
         output::print(format_args!(
-            "backed up {} to {location} ({} MB): transferred {} MB, wrote {} MB{}",
+            "backed up {} to {location} ({}): transferred {}, wrote {}{}",
             manifest.name,
-            megabytes(manifest.bytes()),
-            megabytes(transferred),
-            megabytes(written),
+            size(Some(manifest.bytes())),
+            size(Some(transferred)),
+            size(Some(written)),
             backups::shortcomings(manifest)
         ));
     }
@@ -78,20 +82,27 @@ pub(super) async fn run(
 }
 
 async fn copy(admin: &Admin, scope: Scope, writer: &mut Writer, location: &Path) -> Result<(), Failure> {
-    let node = match choose_sources(admin, scope, writer.previous_source(META_SHARD), location).await? {
-        Sources::Node(node) => node,
-        Sources::Gathered {
-            inventory,
-            allow_missing,
-        } => {
-            return builder::run_incremental(admin, *inventory, allow_missing, writer).await;
-        }
-    };
+    let (node, mut lacking) =
+        match choose_sources(admin, scope, writer.previous_source(META_SHARD), location).await? {
+            Sources::Node(node, shards) => (node, shards),
+            Sources::Gathered {
+                inventory,
+                allow_missing,
+            } => {
+                return builder::run_incremental(admin, *inventory, allow_missing, writer).await;
+            }
+        };
     let target = await_current(admin, node, location).await?;
     let mut ends = BTreeMap::new();
     for (copy, end) in download(admin, node, None, writer).await? {
         ends.extend(end.map(|end| (copy.shard.0, end.index)));
+        lacking.retain(|shard| *shard != copy.shard);
         writer.insert(copy);
+    }
+    if !lacking.is_empty() {
+        let problem = format!("core-{node} lacks {}", shard_list(&lacking));
+        let next = "run `throng ctl backup` without a node";
+        return Err(Failure::new(problem, location.display().to_string(), next));
     }
     missing(&target, &ends).map_or(Ok(()), |missing| Err(lag_error(node, location, &missing)))
 }
@@ -104,7 +115,7 @@ pub(super) async fn download(
     writer: &mut Writer,
 ) -> Result<Vec<(ShardCopy, Option<LogPosition>)>, Failure> {
     let retry = |failure: Failure| Failure {
-        next: "run the command again to resume the backup".to_owned(),
+        next: RESUME.to_owned(),
         ..failure
     };
     let (mut attempts, mut pauses) = (0, BUSY_PAUSES.into_iter());
@@ -132,8 +143,7 @@ pub(super) async fn download(
                         tokio::time::sleep(Duration::from_secs(seconds)).await;
                         continue 'request;
                     }
-                    let problem = format!("core-{node} aborted the backup: {reason}");
-                    return Err(retry(Failure::new(problem, &writer.repository().location, "")));
+                    return Err(abort_error(node, &reason, &writer.repository().location, RESUME));
                 }
             }
         }

@@ -171,6 +171,11 @@ impl ReplicaInventory {
         mapped.map(|shard| shard.id).chain(forming).collect_tree()
     }
 
+    /// The shards of the newest map.
+    pub fn mapped_shards(&self) -> Vec<ShardId> {
+        self.model.shards().collect()
+    }
+
     /// The shards of the map that have no [source](Self::source).
     pub fn lost(&self) -> Vec<ShardId> {
         let shards = self.model.report.map.shards.iter().map(|shard| shard.id);

@@ -18,21 +18,15 @@ pub struct Plan {
     /// The keys of the unreferenced packs and indexes.
     pub files: Vec<String>,
     pub bytes: u64,
+    /// The latest complete backup, if others are removed in its favour.
+    survivor: Option<String>,
 }
 
 impl Plan {
     /// Plans to keep the latest `keep` complete backups and all later ones; without a number, every backup. Fails if a manifest is
     /// unreadable, or if a backup to keep lacks a file: an older one may be the last that can be restored.
     pub async fn new(repository: &Repository, keep: Option<NonZeroUsize>) -> Result<Self, Failure> {
-        let refuse = |name: &str, damage: &str| {
-            Failure::new(
-                format!("nothing was pruned, because the backup {name} is damaged: {damage}"),
-                &repository.location,
-                format!(
-                    "take a new backup, check it with `throng ctl backups verify`, and delete {BACKUPS}/{name}{JSON}"
-                ),
-            )
-        };
+        let refuse = |name: &str, damage: &str| refusal(repository, name, damage);
         let mut manifests = Vec::new();
         for name in repository.names().await? {
             let manifest = repository.manifest(&name).await?;
@@ -62,7 +56,11 @@ impl Plan {
             }
         }
         let names = |manifests: &[Manifest]| manifests.iter().map(|manifest| manifest.name.clone()).collect();
+        let survivor = kept.iter().rfind(|manifest| manifest.is_complete());
         let mut plan = Self {
+            survivor: survivor
+                .filter(|_| !removed.is_empty())
+                .map(|manifest| manifest.name.clone()),
             kept: names(kept),
             removed: names(removed),
             files: Vec::new(),
@@ -80,6 +78,15 @@ impl Plan {
         Ok(plan)
     }
 
+    /// Reads the latest complete backup, and fails if it is damaged. Backups reuse packs unread, so all kept ones may share a corrupt pack.
+    pub async fn verify_survivor(&self, repository: &Repository) -> Result<(), Failure> {
+        let damage = repository.verify(self.survivor.as_slice()).await?.concat();
+        match self.survivor.as_ref().filter(|_| !damage.is_empty()) {
+            Some(name) => Err(refusal(repository, name, &damage.join("; "))),
+            None => Ok(()),
+        }
+    }
+
     /// Deletes the manifests durably before any other file, so that an interruption leaves no damaged backup.
     pub async fn execute(&self, repository: &Repository) -> Result<(), Failure> {
         let storage = &repository.storage;
@@ -95,4 +102,14 @@ impl Plan {
         storage.sync(INDEXES)?;
         storage.sync(PACKS)
     }
+}
+
+fn refusal(repository: &Repository, name: &str, damage: &str) -> Failure {
+    Failure::new(
+        format!("nothing was pruned, because the backup {name} is damaged: {damage}"),
+        &repository.location,
+        format!(
+            "delete the corrupt files, take a new backup, check it with `throng ctl backups verify`, and delete {BACKUPS}/{name}{JSON}"
+        ),
+    )
 }

@@ -277,8 +277,12 @@ async fn nothing_is_pruned_while_a_manifest_or_a_kept_backup_is_damaged() {
         assert!(rig.plan(1).await.unwrap_err().what.contains("nothing was pruned"));
         flip_bit(file, 10);
     }
-    rig.plan(1).await.unwrap();
-    fs::remove_file(&rig.packs().await[0].0).unwrap();
+    let plan = rig.plan(1).await.unwrap();
+    plan.verify_survivor(&rig.repository).await.unwrap();
+    let (pack, _) = rig.packs().await.remove(0);
+    flip_bit(&pack, 1);
+    plan.verify_survivor(&rig.repository).await.unwrap_err();
+    fs::remove_file(pack).unwrap();
     rig.plan(1).await.unwrap_err();
 }
 
