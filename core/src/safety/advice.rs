@@ -10,7 +10,8 @@ use throng_protocol::placement::{ClusterMap, META_SHARD};
 
 use super::{Fault, Model, is_majority, names};
 
-const RESTORE_BACKUP: &str = "stop all core nodes, move their stores aside and keep them, and restore a backup with \
+const RESTORE_BACKUP: &str = "if you have a repository, first try `throng ctl backup --incremental REPO`, which may not need the \
+                              damaged data. Then stop all core nodes, move their stores aside and keep them, and restore a backup with \
                               `throng ctl recover --copy BACKUP` (docs/operate/backup.md#restore-a-backup)";
 
 /// An operator's next step. `core/src/cluster/membership/advice_tests.rs` follows each kind, or names the test that does.

@@ -47,8 +47,8 @@ const NO_WAL_OR_PEERS_HINT: &str = "put the files `journal-*` back. If they are 
                                      if no node serves, stop all and run `throng ctl recover` with --fill-from for each other store";
 
 /// The remedy for damage that no other replica can repair.
-const RESTORE_HINT: &str = "the damaged files are kept. Put an intact copy of a damaged segment back and restart the node, or restore a \
-                            backup with `throng ctl recover --copy`";
+const RESTORE_HINT: &str = "the damaged files are kept. Put an intact copy of a damaged segment back and restart the node, or see \
+                            docs/operate/troubleshooting.md#damaged-or-missing-segment before you restore a backup with `throng ctl recover --copy`";
 
 /// The store size in bytes above which the check takes seconds, and is therefore logged.
 const LARGE_STORE_BYTES: u64 = 1_000_000_000;
