@@ -142,9 +142,12 @@ pub fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Fa
 
 /// The replication factor, in words.
 pub fn replication_factor(report: &ShardsReport) -> String {
+    let lacks =
+        |replicas: u32| (report.map.shards.iter()).any(|shard| shard.voters.len() < replicas as usize);
     match report.placement.replicas {
         Some(replicas) => format!(
-            "each shard is on {replicas} of {} core nodes",
+            "each shard {} on {replicas} of {} core nodes",
+            if lacks(replicas) { "should be" } else { "is" },
             report.map.nodes.len()
         ),
         None => "every core node holds every shard".to_owned(),
