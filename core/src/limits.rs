@@ -225,11 +225,9 @@ pub const LOG_STORE_DIVISOR: u64 = 10;
 /// leaves some.
 pub const LOG_FREE_SPACE_DIVISOR: u64 = 4;
 
-/// A log is compacted early once it has grown by its size limit, and at least by this: the size of one flush.
-pub const LOG_GROWTH_BYTES_MIN: u64 = 4 * 1024 * 1024;
-
-/// How often a growing log is checked for that.
-pub const LOG_GROWTH_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The shortest and the longest pause between two checks of whether a log has grown by its size limit. It is then compacted early.
+pub const LOG_GROWTH_CHECK_INTERVALS: (Duration, Duration) =
+    (Duration::from_millis(50), Duration::from_millis(200));
 
 /// The rate at which a log shrinks at most: a few ordinary purges per checkpoint.
 pub const LOG_DRAIN_BYTES_PER_SECOND: u64 = 32 * 1024 * 1024;

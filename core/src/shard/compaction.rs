@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ShardContext;
-use crate::limits::{LOG_AGE_SAMPLES_MAX, LOG_GROWTH_BYTES_MIN, LOG_GROWTH_CHECK_INTERVAL};
+use crate::limits::{LOG_AGE_SAMPLES_MAX, LOG_DRAIN_BYTES_PER_SECOND, LOG_GROWTH_CHECK_INTERVALS};
 use crate::shard::replica::Replica;
 
 /// Compacts a replica's log until the replica stops.
@@ -24,12 +24,7 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
         if let Err(reason) = replica.handle().compact_log(expired).await {
             tracing::debug!(shard = %replica.shard(), reason, "the log was not compacted");
         }
-        let growth_max = context
-            .settings
-            .borrow()
-            .storage
-            .log_max_bytes
-            .max(LOG_GROWTH_BYTES_MIN);
+        let growth_max = context.settings.borrow().storage.log_max_bytes;
         let _ = timeout(context.retention_interval, growth(&replica, growth_max)).await;
     }
 }
@@ -37,9 +32,11 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Waits until the log has grown by `bytes`, as it does within a second of an import. LMDB's file would never return the excess.
 async fn growth(replica: &Replica, bytes: u64) {
     let (start, mut applied) = (replica.applied(), replica.watch_applied());
+    let (shortest, longest) = LOG_GROWTH_CHECK_INTERVALS;
+    let interval = Duration::from_secs(bytes / LOG_DRAIN_BYTES_PER_SECOND).clamp(shortest, longest);
     // An idle replica is not polled.
     while applied.changed().await.is_ok() {
-        sleep(LOG_GROWTH_CHECK_INTERVAL).await;
+        sleep(interval).await;
         if replica.handle().log_bytes_after(start) >= bytes {
             return;
         }
