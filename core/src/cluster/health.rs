@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{NodeOverview, NodeState, ShardSizes, ShardsReport};
 use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, Region, ShardId};
-use throng_protocol::placement::META_SHARD;
+use throng_protocol::model::ClusterVersion;
+use throng_protocol::placement::{META_SHARD, Plane};
+use throng_raft_store::metrics::SealerStatus;
 use throng_state::query;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
@@ -242,6 +244,26 @@ impl Cluster {
         Some(model)
     }
 
+    /// The progress in percent of the replicas that have a backlog of old history, or may have one.
+    fn sealing_progress(&self, shard_bytes: &BTreeMap<ShardId, u64>) -> BTreeMap<ShardId, u8> {
+        let mut progress = BTreeMap::new();
+        for replica in self.shards.all() {
+            let shard = replica.shard();
+            let sealer = (self.shards.store().metrics().sealing.replicas.lock())
+                .get(&shard)
+                .copied();
+            // A sealer has no status before its first step.
+            let is_starting = replica.plane() == Plane::Message
+                && self.level() >= ClusterVersion::V5
+                && replica.check().is_ok()
+                && shard_bytes.get(&shard) >= Some(&SealerStatus::BACKLOG_BYTES_MIN);
+            if let Some(percent) = sealer.map_or(is_starting.then_some(0), |sealer| sealer.progress) {
+                progress.insert(shard, percent);
+            }
+        }
+        progress
+    }
+
     /// This node's state, and the ages of unfinished work.
     pub fn overview(&self) -> NodeOverview {
         let mut overview = NodeOverview::default();
@@ -258,11 +280,7 @@ impl Cluster {
         overview.disk_latency_ms = u64::try_from(self.disk_delay().recent.as_millis()).unwrap_or(u64::MAX);
         overview.unreachable = self.unreachable_peers();
         overview.shard_bytes = self.local_sizes().bytes;
-        for (shard, sealer) in &*self.shards.store().metrics().sealing.replicas.lock() {
-            overview
-                .sealing
-                .extend(sealer.progress.map(|percent| (*shard, percent)));
-        }
+        overview.sealing = self.sealing_progress(&overview.shard_bytes);
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
             .and_then(|meta| meta.read_blocking(query::erasure_jobs).ok())

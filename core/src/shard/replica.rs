@@ -385,7 +385,7 @@ impl Replica {
 
     /// Waits until the sealer has room for more old entries.
     pub async fn wait_for_sealer(&self) {
-        while self.reader.is_sealer_behind() {
+        while self.reader.throttle_import() {
             sleep(SEALER_POLL_INTERVAL).await;
         }
     }
@@ -501,7 +501,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), Refusal> {
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
         match self.failed.get().cloned().or_else(|| self.reader.stopped()) {
             Some(reason) => Err(self.fail(&reason)),
             None => Ok(()),

@@ -18,7 +18,7 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
         let pause = sealer.step(&options, context.clock.now_ms()).await;
         let status = sealer.status();
         match (
-            std::mem::replace(&mut has_backlog, status.progress.is_some()),
+            std::mem::replace(&mut has_backlog, status.progress > Some(0)),
             has_backlog,
         ) {
             (false, true) => tracing::info!(shard = %replica.shard(), "sealing a backlog of old history"),

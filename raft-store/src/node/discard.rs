@@ -128,3 +128,23 @@ fn remove(store: &dyn Store, shard: ShardId, files: BTreeMap<u64, u64>) -> io::R
         .into_keys()
         .try_for_each(|number| segments.remove(SegmentId { shard, number }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim_disk::SimDisk;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_discard_leaves_the_segments_to_earlier_readers_until_they_end() {
+        let shard = ShardId(101);
+        let node = NodeStore::in_memory(SimDisk::new(1).store());
+        let segments = node.store.segments().unwrap();
+        segments.create(shard, b"blocks").unwrap();
+        let pin = segments.pin();
+        node.discard(shard, Plane::Message).await.unwrap();
+        assert_eq!(segments.list(shard).len(), 1);
+        drop(pin);
+        tokio::time::sleep(2 * PIN_POLL_INTERVAL).await;
+        assert!(segments.list(shard).is_empty());
+    }
+}

@@ -116,10 +116,10 @@ impl StateReader {
         Sealer::new(Arc::clone(&self.state))
     }
 
-    /// Whether so many old entries wait for the sealer that an import should wait too.
+    /// Passes an import's buffered entries on to the sealer. Returns whether so many wait for it that the import should wait too.
     #[doc(hidden)]
-    pub fn is_sealer_behind(&self) -> bool {
-        self.state.is_sealer_behind()
+    pub fn throttle_import(&self) -> bool {
+        self.state.throttle_import()
     }
 
     /// Begins to receive a snapshot of this shard from another node.

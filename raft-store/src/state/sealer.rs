@@ -53,8 +53,10 @@ const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::fr
 /// The time for which a starting replica has the disk to itself before the first sweep; at most an eighth of the sealing age.
 const STARTUP_DELAY: Duration = Duration::from_secs(10);
 
-/// The bytes that wait for the sealer before imports have to wait too. They bound the growth of LMDB's file, which never shrinks.
-const BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The bytes that wait for the sealer before imports have to wait too: a fraction of the sealed history, within these bounds. They
+/// limit the growth of LMDB's file, which never shrinks.
+const BACKLOG_BYTES: (u64, u64) = (4 * 1024 * 1024, 8 * 1024 * 1024);
+const BACKLOG_DIVISOR: u64 = 64;
 
 /// The free disk space below which only removals are sealed.
 const RESERVE_BYTES: u64 = 64 * 1024 * 1024;
@@ -115,11 +117,24 @@ impl ShardState {
         Ok(SealerPause { _guard: guard })
     }
 
-    /// Whether so many old entries wait for the sealer that an import should wait too.
-    pub fn is_sealer_behind(&self) -> bool {
-        let flushes = self.flush_log.lock();
-        flushes.is_recording()
-            && flushes.bytes() + self.sealing_backlog.load(Ordering::Relaxed) >= BACKLOG_BYTES_MAX
+    /// Passes an import's buffered entries on to the sealer. Returns whether so many wait for it that the import should wait too.
+    pub fn throttle_import(self: &Arc<Self>) -> bool {
+        if !self.flush_log.lock().is_recording() {
+            return false;
+        }
+        let (least, most) = BACKLOG_BYTES;
+        let limit = (self.sealer_status().segment_bytes / BACKLOG_DIVISOR).clamp(least, most) as usize;
+        // One half is sealed while the other is imported.
+        if self.live.read().buffered_bytes >= limit / 2 {
+            self.start_flush();
+            self.store.hasten();
+        }
+        self.flush_log.lock().bytes() + self.sealing_backlog.load(Ordering::Relaxed) >= limit
+    }
+
+    fn sealer_status(&self) -> SealerStatus {
+        let replicas = self.store.metrics().sealing.replicas.lock();
+        replicas.get(&self.shard).copied().unwrap_or_default()
     }
 }
 
@@ -132,6 +147,8 @@ pub struct Sealer {
     started_at: Instant,
     /// When a load has last found newly staged blocks.
     staged_at: Instant,
+    /// When a step has last had much to do.
+    busy_at: Option<Instant>,
     agenda: Agenda,
     /// The segments to delete, each with the last epoch whose readers may use it.
     obsolete: BTreeMap<u64, u64>,
@@ -152,6 +169,7 @@ impl Sealer {
             ledger: Ledger::default(),
             started_at: Instant::now(),
             staged_at: Instant::now(),
+            busy_at: None,
             agenda: Agenda::default(),
             obsolete: BTreeMap::new(),
             scrubbed: (None, Instant::now()),
@@ -163,12 +181,11 @@ impl Sealer {
 
     /// The state after the last step.
     pub fn status(&self) -> SealerStatus {
-        let replicas = self.state.store.metrics().sealing.replicas.lock();
-        replicas.get(&self.state.shard).copied().unwrap_or_default()
+        self.state.sealer_status()
     }
 
-    /// Does a bounded amount of work, and returns the pause before the next call. It does nothing below cluster version 5. Corruption
-    /// stops the replica; any other error is logged, and retried by later calls.
+    /// Does a bounded amount of work, and returns the pause before the next call. Below cluster version 5, it only deletes
+    /// the remains of snapshot transfers. Corruption stops the replica; any other error is logged, and retried by later calls.
     pub fn step(&mut self, options: &SealOptions, now_ms: u64) -> BoxFuture<'_, Duration> {
         let mut options = *options;
         if matches!(self.state.spool, Spool::Memory) {
@@ -180,21 +197,28 @@ impl Sealer {
                 self.publish(&options, now_ms, false);
                 return IDLE;
             };
-            if self.state.health.reason().is_some() || !(*is_loaded || self.may_seal()) {
+            let is_recording = self.state.flush_log.lock().is_recording();
+            let may_seal = is_recording || self.may_seal();
+            if self.state.health.reason().is_some() || !(may_seal || self.has_files()) {
                 return IDLE;
             }
             let started = Instant::now();
             // An error or a cancellation leaves it false.
-            let needs_load =
-                !std::mem::replace(&mut *is_loaded, false) || !self.state.flush_log.lock().is_recording();
-            let result = self.run(needs_load, &options, now_ms).await;
+            let was_loaded = std::mem::replace(&mut *is_loaded, false);
+            let result = match may_seal {
+                true => self.run(!(was_loaded && is_recording), &options, now_ms).await,
+                false => self.clean_up(!was_loaded).await.map(|()| 0),
+            };
             *is_loaded = result.is_ok();
             self.publish(&options, now_ms, result != Ok(0));
             match result {
-                Ok(0) if self.state.flush_log.lock().bytes() > options.segment_bytes / 4 => FLUSH_POLL,
+                Ok(0) if self.expects_flush(&options) => FLUSH_POLL,
                 Ok(0) if !self.agenda.has_ranges() => IDLE,
                 Ok(bytes) => {
                     self.retry_delay = RETRY_DELAYS.0;
+                    if bytes > options.segment_bytes / 4 {
+                        self.busy_at = Some(Instant::now());
+                    }
                     let cost = Duration::from_secs_f64(bytes as f64 / options.bytes_per_second.max(1) as f64);
                     cost.saturating_sub(started.elapsed())
                 }
@@ -203,11 +227,25 @@ impl Sealer {
         })
     }
 
+    /// Whether a large flush is under way, or an import is likely to cause one.
+    fn expects_flush(&self, options: &SealOptions) -> bool {
+        self.state.flush_log.lock().bytes() > options.segment_bytes / 4
+            || self.busy_at.is_some_and(|at| at.elapsed() < IDLE)
+    }
+
     fn may_seal(&self) -> bool {
         let store = &self.state.store;
         store.segments().is_some()
             && store.level() >= SEALED_FORMAT
             && self.state.level().is_ok_and(|level| level >= SEALED_FORMAT)
+    }
+
+    fn has_files(&self) -> bool {
+        let store = &self.state.store;
+        store.level() >= SEALED_FORMAT
+            && store
+                .segments()
+                .is_some_and(|segments| !segments.list(self.state.shard).is_empty())
     }
 
     fn on_error(&mut self, error: &ReadError) -> Duration {
@@ -235,11 +273,12 @@ impl Sealer {
         now_ms: u64,
     ) -> Result<usize, ReadError> {
         if needs_load {
-            self.load(now_ms).await?;
+            // Every later flush is logged and leaves tombstones, and every earlier one is durable after the load.
+            self.state.flush_log.lock().restart();
+            self.load().await?;
+            self.complete_marks(now_ms).await?;
         }
-        if !self.ledger.staged.is_empty() && (self.staged_at.elapsed() >= STAGED_LIFETIME || !self.may_grow) {
-            self.drop_staged().await?;
-        }
+        self.expire_staged().await?;
         let policy = Policy {
             now_ms,
             age_ms: millis(options.seal_after),
@@ -278,6 +317,16 @@ impl Sealer {
         Ok(bytes + self.scrub(options.scrub_interval, now_ms).await?)
     }
 
+    /// The step of a replica that may not seal yet, such as an empty one whose first snapshot has not arrived completely.
+    async fn clean_up(&mut self, needs_load: bool) -> Result<(), ReadError> {
+        if needs_load {
+            self.load().await?;
+            self.find_obsolete();
+        }
+        self.expire_staged().await?;
+        self.delete_obsolete().await.map(drop)
+    }
+
     /// Runs blocking work on a view of the current generation. It holds no handle of the replica, which may stop meanwhile.
     async fn read<T: Send + 'static>(&self, job: Job<T>) -> Result<T, ReadError> {
         let (store, shard, generation) = (Arc::clone(&self.state.store), self.state.shard, self.generation);
@@ -300,10 +349,8 @@ impl Sealer {
         result.await.map_err(|_| closed())?
     }
 
-    async fn load(&mut self, now_ms: u64) -> Result<(), ReadError> {
+    async fn load(&mut self) -> Result<(), ReadError> {
         let state = Arc::clone(&self.state);
-        // Every later flush is logged and leaves tombstones, and every earlier one is durable after this.
-        state.flush_log.lock().restart();
         flush(&*state.store).await?;
         self.generation = state.live.read().applied.generation;
         let stored = load_meta(&*state.store, &state.health, state.shard, Meta::Applied);
@@ -324,6 +371,11 @@ impl Sealer {
         }
         (self.ledger, self.agenda) = (ledger, Agenda::default());
         self.obsolete.clear();
+        Ok(())
+    }
+
+    /// Marks every segment with dead blocks, in a generation that came without purge marks.
+    async fn complete_marks(&mut self, now_ms: u64) -> Result<(), ReadError> {
         if !self.ledger.has_all_marks && !self.ledger.segments.is_empty() {
             let sparse = self
                 .ledger
@@ -337,7 +389,15 @@ impl Sealer {
         Ok(())
     }
 
-    async fn drop_staged(&mut self) -> Result<(), ReadError> {
+    /// Drops the blocks of an interrupted snapshot transfer once they are too old, or the disk is nearly full.
+    async fn expire_staged(&mut self) -> Result<(), ReadError> {
+        if self.ledger.staged.is_empty() {
+            return Ok(());
+        }
+        self.check_space().await?;
+        if self.may_grow && self.staged_at.elapsed() < STAGED_LIFETIME {
+            return Ok(());
+        }
         self.check_current()?;
         let [from, to] =
             [STAGED, prefix_end(STAGED)].map(|key| keys::state(self.state.shard, self.generation, &key));
@@ -483,12 +543,17 @@ impl Sealer {
             .min();
         let marked_ms = self.oldest_mark_ms.unwrap_or(now_ms);
         let total = || state.store.shard_bytes()?.get(&state.shard).copied();
-        let unsealed = self.agenda.has_ranges().then(total).flatten();
+        let may_have_backlog = self.agenda.may_have_backlog() || !self.may_grow;
+        let progress = may_have_backlog.then(total).flatten().and_then(|total| {
+            let unsealed = total.saturating_sub(segment_bytes);
+            let pending = (unsealed >= SealerStatus::BACKLOG_BYTES_MIN).then_some(0);
+            self.agenda.progress(unsealed).or(pending)
+        });
         let status = SealerStatus {
             segments: self.ledger.segments.len() as u64,
             segment_bytes,
             is_busy: has_worked || !self.agenda.is_settled() || !self.obsolete.is_empty(),
-            progress: unsealed.and_then(|total| self.agenda.progress(total.saturating_sub(segment_bytes))),
+            progress,
             purge_overdue: Duration::from_millis(now_ms.saturating_sub(marked_ms))
                 .saturating_sub(options.purge_after),
         };

@@ -74,10 +74,15 @@ pub struct SealerStatus {
     pub segment_bytes: u64,
     /// Whether it has work that is due.
     pub is_busy: bool,
-    /// The progress in percent of a sweep that seals a backlog, as after an upgrade.
+    /// The progress in percent of a sweep that seals a backlog, as after an upgrade; 0 while it is unknown whether there is one.
     pub progress: Option<u8>,
     /// For how long removed text has been in a segment beyond its deadline.
     pub purge_overdue: Duration,
+}
+
+impl SealerStatus {
+    /// The unsealed bytes from which a replica reports a backlog that it has not looked for yet.
+    pub const BACKLOG_BYTES_MIN: u64 = 1024 * 1024;
 }
 
 /// The size of a store and its room for growth, in bytes.

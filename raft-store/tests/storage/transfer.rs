@@ -251,6 +251,24 @@ async fn a_refill_resumes_after_a_cut_or_a_crash_and_from_another_sender() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_blocks_of_an_abandoned_refill_leave_an_empty_replica_after_15_minutes() {
+    let mut sender = Replica::sealed(SimDisk::new(1).store(), 0..MESSAGES).await;
+    let mut replica = Replica::open(SimDisk::new(2).store()).await;
+    let (mut receiver, mut stream) = replica.begin_refill(&mut sender).await.unwrap();
+    stream.truncate(stream.len() / 2);
+    receiver.write(stream.into()).await.unwrap();
+    receiver.suspend().await.unwrap();
+    settled(&replica.store).await;
+    let mut sealer = replica.shard.reader.sealer();
+    for (minutes, is_kept) in [(0, true), (14, true), (2, false)] {
+        tokio::time::advance(Duration::from_secs(60 * minutes)).await;
+        sealer.step(&SealOptions::default(), 0).await;
+        assert_eq!(!replica.segments().is_empty(), is_kept, "{minutes}");
+    }
+    replica.refill(&mut sender).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lagging_replica_gets_only_changed_and_corrupt_blocks_and_loses_removed_text() {
     let (ahead, behind) = (SimDisk::new(1), SimDisk::new(2));
     let mut sender = Replica::sealed(ahead.store(), 0..MESSAGES).await;

@@ -166,10 +166,14 @@ impl Agenda {
         self.hinted_bytes + self.visiting_bytes
     }
 
-    /// The progress in percent of a sweep that has much to seal, given the bytes that are still unsealed.
+    /// Whether a sweep that may have much to seal is due or running.
+    pub fn may_have_backlog(&self) -> bool {
+        self.swept_at.is_none() || self.may_find_backlog && !self.sweep.is_empty()
+    }
+
+    /// The progress in percent of that sweep, given the bytes that are still unsealed; `None` until it has sealed something.
     pub fn progress(&self, unsealed_bytes: u64) -> Option<u8> {
         let percent = self.swept_bytes * 100 / (self.swept_bytes + unsealed_bytes).max(1);
-        (self.may_find_backlog && !self.sweep.is_empty() && self.swept_records > 0)
-            .then_some(percent.min(99) as u8)
+        (!self.sweep.is_empty() && self.swept_records > 0).then_some(percent.clamp(1, 99) as u8)
     }
 }

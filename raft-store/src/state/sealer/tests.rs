@@ -305,13 +305,12 @@ async fn imports_wait_while_the_sealer_is_behind() {
     for seq in 1..=9 {
         rig.set(
             &entry_key(1, seq),
-            entry(OLD_MS, &"x".repeat(BACKLOG_BYTES_MAX / 8)),
+            entry(OLD_MS, &"x".repeat(BACKLOG_BYTES.0 as usize / 8)),
         );
     }
-    rig.flush().await;
-    assert!(rig.state.is_sealer_behind());
+    assert!(rig.state.throttle_import());
     rig.settle().await;
-    assert!(!rig.state.is_sealer_behind());
+    assert!(!rig.state.throttle_import());
 }
 
 #[tokio::test]
@@ -375,18 +374,21 @@ async fn a_damaged_or_missing_segment_stops_the_replica_when_it_is_read_scrubbed
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_discard_leaves_the_segments_to_earlier_readers_until_they_end() {
-    let mut rig = Rig::simulated(&SimDisk::new(1)).await;
-    rig.fill(1, 50);
+#[tokio::test]
+async fn a_backlog_is_reported_from_the_start_until_its_sweep_has_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rig = Rig::on_disk(dir.path()).await;
+    let text = "x".repeat(20_000);
+    (1..=60).for_each(|seq| rig.set(&entry_key(1, seq), entry(OLD_MS, &text)));
+    rig.flush().await;
+    rig.sealer.started_at += 100 * STARTUP_DELAY;
+    rig.step().await;
+    assert_eq!(rig.sealer.status().progress, Some(0));
+    rig.sealer.started_at -= 100 * STARTUP_DELAY;
+    rig.step().await;
+    assert!(rig.sealer.status().progress > Some(0));
     rig.settle().await;
-    let node = crate::node::NodeStore::in_memory(Arc::clone(&rig.state.store));
-    let pin = rig.state.store.segments().unwrap().pin();
-    node.discard(SHARD, Plane::Message).await.unwrap();
-    assert!(!rig.files().is_empty());
-    drop(pin);
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    assert!(rig.files().is_empty());
+    assert_eq!(rig.sealer.status().progress, None);
 }
 
 #[tokio::test(start_paused = true)]
