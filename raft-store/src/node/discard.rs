@@ -142,9 +142,14 @@ mod tests {
         segments.create(shard, b"blocks").unwrap();
         let pin = segments.pin();
         node.discard(shard, Plane::Message).await.unwrap();
-        assert_eq!(segments.list(shard).len(), 1);
+        let remaining = async || {
+            for _ in 0..4 {
+                tokio::time::advance(PIN_POLL_INTERVAL).await;
+            }
+            segments.list(shard).len()
+        };
+        assert_eq!(remaining().await, 1);
         drop(pin);
-        tokio::time::sleep(2 * PIN_POLL_INTERVAL).await;
-        assert!(segments.list(shard).is_empty());
+        assert_eq!(remaining().await, 0);
     }
 }
