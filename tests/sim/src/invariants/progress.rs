@@ -1,12 +1,10 @@
 //! Liveness: while a healthy quorum is connected, and once the time for its recovery has passed, no send runs into its client's deadline.
 
 use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::Seq;
 
 use super::Violation;
 use crate::cluster::REQUEST_DEADLINE;
-use crate::history::{Answer, Channel, Event, Host, What};
-use crate::logs::Fence;
+use crate::history::{Answer, Host, What};
 use crate::run::{Asked, Run};
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -41,17 +39,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let is_disk_slow = events
         .iter()
         .any(|event| matches!(event.what, What::DiskSlow { .. }));
-    // Below cluster version 3, each fence takes a commit of its own, and a user who has rejoined waits for theirs.
-    let is_behind_fence = |send: &Asked, channel| {
-        let is_raised = |event: &Event| matches!(event.what, What::Raised) && event.at_us <= send.at_us;
-        !events.iter().any(is_raised) && is_fence_next(run, send, channel)
-    };
     for ((channel, ..), _, send) in run.all_sends() {
         if has_failed(send)
             && send.at_us >= recovered_us
             && send.answered_us() < run.liveness_us
             && !is_own_fault(send)
-            && !(is_disk_slow && (is_queued(send, channel) || is_behind_fence(send, channel)))
+            && !(is_disk_slow && is_queued(send, channel))
         {
             let text = format!(
                 "{} got no ack for {:?}, although a healthy quorum was connected",
@@ -63,23 +56,6 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Whether a fence of the sender directly follows the last entry that the channel had acked when the send ended.
-fn is_fence_next(run: &Run, send: &Asked, channel: Channel) -> bool {
-    let earlier = run
-        .all_sends()
-        .filter(|((of, ..), _, other)| *of == channel && other.answered_us() < send.answered_us());
-    let acked = earlier.filter_map(|(.., other)| match other.answer() {
-        Some(Answer::Acked { seq, .. }) => Some(*seq),
-        _ => None,
-    });
-    let last = acked.max().unwrap_or(Seq(0));
-    let (Some(log), Some(table)) = (run.logs.log(channel), run.logs.fences(channel)) else {
-        return false;
-    };
-    let is_next = |fence: &Fence| fence.user == send.client.user() && log.place(fence.index) == last;
-    table.fences.iter().any(is_next)
-}
-
 /// Whether the send ended without a final answer: at its client's deadline, or with a retryable error.
 fn has_failed(send: &Asked) -> bool {
     matches!(send.answer(), Some(Answer::Refused { code, .. })
@@ -88,9 +64,8 @@ fn has_failed(send: &Asked) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D0, D1, Story, UNAVAILABLE};
+    use super::super::story::{D1, Story, UNAVAILABLE};
     use super::*;
-    use crate::history::FenceKind;
 
     #[test]
     fn a_send_may_fail_only_during_the_recovery_or_by_its_clients_fault() {
@@ -125,22 +100,6 @@ mod tests {
             }
             story.wait(1);
             story.refused(D1, second, UNAVAILABLE, true);
-            assert_eq!(story.check_with(check).is_ok(), holds);
-        }
-    }
-
-    #[test]
-    fn a_send_may_fail_behind_its_senders_fence_only_before_the_upgrade() {
-        for (fenced, is_raised, holds) in [(D1, false, true), (D0, false, false), (D1, true, false)] {
-            let mut story = Story::new();
-            story.event(Host::World, What::HealthyQuorum { recovery_ms: 0 });
-            story.event(Host::World, What::DiskSlow { ms: 400 });
-            if is_raised {
-                story.event(Host::World, What::Raised);
-            }
-            let op = story.send(D1, 1);
-            story.refused(D1, op, UNAVAILABLE, true);
-            story.fence(fenced.user(), FenceKind::Left, 1, 0);
             assert_eq!(story.check_with(check).is_ok(), holds);
         }
     }
