@@ -306,7 +306,7 @@ export class Connection {
     }
     if (this.mustIsolate) session.isolate();
     this.session = session;
-    this.clockOffsetMs = session.now - Date.now();
+    this.clockOffsetMs = session.clockOffsetMs;
     hooks.opened(session);
     if (!this.isClosed) this.setState({ is: 'open', by: session.kind });
     for (const wake of this.waiters) wake();
@@ -335,9 +335,10 @@ export class Connection {
   /** Fails over to another edge once all responses have arrived. */
   private failOver(error: ThrongError): void {
     const { session } = this;
+    if (!session) return;
     this.session = undefined;
-    if (session) this.edges.avoid(session.kind);
-    session?.drain(error);
+    this.edges.avoid(session.kind);
+    session.drain(error);
   }
 
   /** The edge reports whether it reaches the cluster. */
@@ -371,7 +372,7 @@ export class Connection {
       if (this.isClosed) return;
       const isVisible = typeof document !== 'undefined' && document.visibilityState === 'visible';
       if (Math.abs(Date.now() - last - CHECK_INTERVAL_MS) > CLOCK_JUMP_MS) probe();
-      else if (isVisible && this.session && this.session.idleMs > IDLE_PROBE_MS) this.session.probe();
+      else if (isVisible && this.session && performance.now() - this.session.lastReceivedAt > IDLE_PROBE_MS) this.session.probe();
       last = Date.now();
       this.host.after(CHECK_INTERVAL_MS, check);
     };

@@ -5,7 +5,7 @@ import type { Host } from './host.ts';
 import { type Addresses, type Transport, withHint } from './transports.ts';
 import { names } from './wire/flat.ts';
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX, type Message, ProtocolError } from './wire/frames.ts';
-import type { Fields, Intent, Messages, Responses, Welcome, Error as WireError } from './wire/schema.ts';
+import type { Fields, Intent, Messages, Responses, Welcome } from './wire/schema.ts';
 
 /** Callbacks from a session to its connection. */
 export interface SessionCallbacks {
@@ -33,6 +33,9 @@ const WELCOME_TIMEOUT_MS = 10_000;
 const PING_TIMEOUT_MS = 8_000;
 /** The same for a probe, as after sleep or a network change. */
 const PROBE_TIMEOUT_MS = 2_500;
+/** The token bucket that limits optional pings: half of the rate at which an edge slows a client down (LM-9.1-Y1), and a burst of 100. */
+const PING_SPACING_MS = 100;
+const PING_BURST_MS = 10_000;
 const IN_FLIGHT_MAX = 60;
 /** A request that is pending for this long triggers a probe. */
 const SLOW_RESPONSE_MS = 2_000;
@@ -74,16 +77,19 @@ export class Session {
   private transport!: Transport;
   private cancelPingTimeout: (() => void) | undefined;
   private pingDeadline = 0;
-  private lastReceivedAt = performance.now();
+  /** When the token bucket of pings is full again. */
+  private pingsRepaidAt = 0;
+  /** When the last byte was received. */
+  lastReceivedAt = performance.now();
   private firstReceivedAt: number | undefined;
   private isClosed = false;
   /** Set while the session drains: the error with which it then closes. */
   private drainReason: ThrongError | undefined;
-  private pendingWelcome: { resolve(welcome: Welcome): void; reject(error: ThrongError): void } | undefined;
+  private pendingWelcome!: { resolve(welcome: Welcome): void; reject(error: ThrongError): void };
   /** The error frame that the edge sent before it closed the connection. */
-  private closeError: WireError | undefined;
+  private closeError: ThrongError | undefined;
   /** By how much the edge's clock is ahead of this one, milliseconds. */
-  private clockOffsetMs = 0;
+  clockOffsetMs = 0;
   /** The later requests that the edge serves, by frame type. */
   private capabilities: number[] = [];
   private isIsolating = false;
@@ -109,7 +115,7 @@ export class Session {
       session.transport = await host.connect(addresses, initialFrames, {
         frame: (frame) => session.receiveFrame(frame),
         progress: () => session.markAlive(),
-        closed: (code, reason) => session.closedByEdge(session.errorOfClose(code, reason)),
+        closed: (code, reason) => session.closedByEdge(code, reason),
       });
     } catch (error) {
       throw new ThrongError('no_connection', `no connection: ${withHint((error as Error).message, addresses)}`, true);
@@ -122,7 +128,6 @@ export class Session {
       await welcomed;
     } finally {
       for (const cancel of timers) cancel();
-      session.pendingWelcome = undefined;
     }
     session.keepAlive();
     return session;
@@ -130,11 +135,6 @@ export class Session {
 
   get kind(): Transport['kind'] {
     return this.transport.kind;
-  }
-
-  /** The edge's clock, Unix milliseconds. */
-  get now(): number {
-    return Date.now() + this.clockOffsetMs;
   }
 
   /** Whether the edge knows a request. An older one would skip the frame and never answer. */
@@ -160,11 +160,6 @@ export class Session {
   /** Sends a frame that has no response. */
   send<Name extends keyof Messages>(name: Name, fields: Fields<Messages[Name]>): void {
     this.transport.send(encodeFrame(name, fields));
-  }
-
-  /** The time since the last received byte. */
-  get idleMs(): number {
-    return performance.now() - this.lastReceivedAt;
   }
 
   /** Checks liveness: ends the session unless the edge answers a ping soon. */
@@ -207,7 +202,11 @@ export class Session {
         // Twice: a message comes back to its sender as a delivery, possibly ahead of the `Ack`.
         next.transferMs = Math.max(next.transferMs, (2 * frame.length) / BYTES_PER_MS_MIN);
         // A ping behind a large frame waits for it. One ahead of it still finds a dead connection quickly.
-        if (next.transferMs > LONG_TRANSFER_MS && !this.cancelPingTimeout) this.ping(SLOW_RESPONSE_MS + PROBE_TIMEOUT_MS);
+        if (next.transferMs > LONG_TRANSFER_MS && !this.cancelPingTimeout) {
+          // If the bucket is empty, a ping has just been answered, so the connection is alive.
+          if (this.pingsRepaidAt > performance.now() + PING_BURST_MS) next.isInTransit = true;
+          else this.ping(SLOW_RESPONSE_MS + PROBE_TIMEOUT_MS);
+        }
         this.inFlight.set(request, next);
         this.transport.send(frame);
         this.host.after(SLOW_RESPONSE_MS, () => {
@@ -230,6 +229,7 @@ export class Session {
   private ping(timeoutMs: number): void {
     if (this.isClosed) return;
     this.send('Ping', { nonce: ++this.pings });
+    this.pingsRepaidAt = Math.max(this.pingsRepaidAt, performance.now()) + PING_SPACING_MS;
     const deadline = performance.now() + timeoutMs;
     // A second probe does not extend the deadline.
     if (this.cancelPingTimeout && this.pingDeadline <= deadline) return;
@@ -241,9 +241,9 @@ export class Session {
   /** A ping is overdue. That ends the session, unless a large frame may still be ahead of it in either direction. */
   private timeOut(): void {
     // The longest transfer, not their sum: each one ends with a response, which restarts the clock.
-    const transfers = [...this.inFlight.values()].filter((pending) => pending.isInTransit).map((pending) => pending.transferMs);
-    const transferMs = Math.max(this.callbacks.isReceiving() ? FRAME_TRANSFER_MS : 0, ...transfers);
-    const remainingMs = transferMs > LONG_TRANSFER_MS ? PROBE_TIMEOUT_MS + transferMs - this.idleMs : 0;
+    let transferMs = this.callbacks.isReceiving() ? FRAME_TRANSFER_MS : 0;
+    for (const pending of this.inFlight.values()) if (pending.isInTransit) transferMs = Math.max(transferMs, pending.transferMs);
+    const remainingMs = transferMs > LONG_TRANSFER_MS ? PROBE_TIMEOUT_MS + transferMs + this.lastReceivedAt - performance.now() : 0;
     if (remainingMs > 0) this.cancelPingTimeout = this.host.after(remainingMs, () => this.timeOut());
     else this.close(new ThrongError('no_answer', 'the edge does not answer', true));
   }
@@ -275,7 +275,7 @@ export class Session {
     if (name === 'Welcome') {
       this.clockOffsetMs = Number(fields.server_time_ms) - Date.now();
       this.welcome ??= fields;
-      return this.pendingWelcome?.resolve(fields);
+      return this.pendingWelcome.resolve(fields);
     }
     if (name === 'Capabilities') {
       this.capabilities = fields.requests;
@@ -287,8 +287,8 @@ export class Session {
     // Also in response to a request, which must not count as refused: a pending message stays in the outbox.
     if (name === 'Error' && codeName(fields.code) === 'suspended') return this.close(errorFromFrame(fields));
     if (name === 'Error' && fields.request === 0n) {
-      this.closeError = fields;
-      if (!this.welcome) this.close(errorFromFrame(fields));
+      this.closeError = errorFromFrame(fields);
+      if (!this.welcome) this.close(this.closeError);
       return;
     }
     const request = 'request' in fields && name !== 'Ended' ? fields.request : 0n;
@@ -303,34 +303,29 @@ export class Session {
     this.flushQueue();
   }
 
-  private errorOfClose(code: number, reason: string): ThrongError {
-    if (this.closeError) return errorFromFrame(this.closeError);
+  private closedByEdge(code: number, reason: string): void {
+    if (this.isClosed) return;
     // After these codes a retry by the same client cannot succeed.
     const isFatal = /^(version_unsupported|forbidden|token_invalid|app_unknown|suspended)$/.test(codeName(code));
-    return code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection was closed', true);
-  }
-
-  private closedByEdge(error: ThrongError): void {
-    if (this.isClosed) return;
+    const error =
+      this.closeError ?? (code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection was closed', true));
     this.sentMalformed = error.code === 'malformed_frame';
     if (this.sentMalformed && this.isIsolating) for (const pending of this.inFlight.values()) pending.reject(new ThrongError(error.code, error.message));
     this.tearDown(error);
   }
 
   private tearDown(error: ThrongError): void {
-    if (this.isClosed) return;
     this.isClosed = true;
     this.cancelPingTimeout?.();
-    const { firstReceivedAt } = this;
-    const isUnresponsive = firstReceivedAt === undefined || (error.code === 'no_answer' && this.lastReceivedAt - firstReceivedAt < WELCOME_TIMEOUT_MS);
+    const isUnresponsive =
+      this.firstReceivedAt === undefined || (error.code === 'no_answer' && this.lastReceivedAt - this.firstReceivedAt < WELCOME_TIMEOUT_MS);
     // There is no transport yet if it closes while it is being handed over.
     if (isUnresponsive && this.transport) this.callbacks.unresponsive(this.kind);
-    const ended = new ThrongError('closed', 'the connection was closed', true);
-    for (const pending of [...this.inFlight.values(), ...this.queue]) pending.reject(ended);
+    for (const pending of [...this.inFlight.values(), ...this.queue]) pending.reject(new ThrongError('closed', 'the connection was closed', true));
     this.inFlight.clear();
     this.queue = [];
     // Both, because `Welcome` may have settled the greeting in this same task.
-    this.pendingWelcome?.reject(error);
+    this.pendingWelcome.reject(error);
     this.callbacks.closed(error);
   }
 }

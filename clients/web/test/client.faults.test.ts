@@ -309,6 +309,18 @@ test('several large messages cross a slow link, and its death is found within 50
   assert.ok(seen.closedAt && !seen.isSilent);
 });
 
+test('a run of large requests stays below the ping rate of an edge, and survives a slow link', async (t) => {
+  const { seen, heard, pass, send } = await virtual(t);
+  for (let request = 1n; request <= 1_000n; request += 1n) {
+    send(10_000);
+    heard.frame(encodeFrame('Ack', { request }));
+  }
+  assert.ok(seen.sent.filter((name) => name === 'Ping').length < 200);
+  send(131_072);
+  pass(18_000);
+  assert.equal(seen.closedAt, undefined);
+});
+
 test('a delivery in transit delays the ping timeout, but not for ever', async (t) => {
   const { seen, pass, send } = await virtual(t, true);
   send(10);
