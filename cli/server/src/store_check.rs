@@ -121,8 +121,8 @@ impl fmt::Display for StoreCheck {
             ),
             (corruption, _) => write!(
                 f,
-                "{store} is corrupt: {}\n  Do not start a node on it. Rebuild a node with healthy peers by starting it on an empty data \
-                 directory; without peers, keep the store and restore a backup. Replace a corrupt backup with a new one.",
+                "{store} is corrupt: {}\n  Start a node with healthy peers again: it rebuilds its store once it finds the damage, or at \
+                 once on an empty data directory. Without peers, keep the store and restore a backup. Replace a corrupt backup with a new one.",
                 corruption.as_deref().unwrap_or("it cannot be read")
             ),
         }

@@ -201,7 +201,7 @@ fn stale_source_warning(recovery: &ShardRecovery, earlier: &[ShardRecovery]) -> 
 /// Verifies a backup, and that it is of this cluster and incarnation.
 fn open(admin: &Admin, dir: &Path) -> Result<ShardBackup, Failure> {
     intact_store(dir).map_err(|failure| Failure {
-        next: "pass a backup of `throng ctl backup` with --from".to_owned(),
+        next: "pass an intact backup with --from. A repository of incremental backups needs `throng ctl fetch` first".to_owned(),
         ..failure
     })?;
     let backup = ShardBackup::open(dir).map_err(|error| unreadable(dir, &error))?;
