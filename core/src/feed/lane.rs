@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::registry::{FeedKey, FeedRegistry, LaneWaker};
 use crate::cluster::Cluster;
-use crate::feed::signal_queue::QueuedSignal;
+use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::limits::{DEFERRED_FEED_REQUESTS_MAX, FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
@@ -70,6 +70,8 @@ struct Lane<'a> {
     cold: HashMap<ChannelNumber, Vec<FeedRequest>>,
     /// The number of requests in `cold`.
     deferred: usize,
+    /// The signals behind a fence that a channel in `cold` has yet to send. In the waker's queue they would keep the lane spinning.
+    held_signals: SignalQueue<Vec<FeedKey>>,
     prefetches: JoinSet<FeedKey>,
 }
 
@@ -103,6 +105,7 @@ pub(crate) async fn serve(
         feeds: HashMap::new(),
         cold: HashMap::new(),
         deferred: 0,
+        held_signals: SignalQueue::default(),
         prefetches: JoinSet::new(),
     };
     let waker = Arc::clone(&lane.waker);
@@ -202,6 +205,12 @@ impl Lane<'_> {
         let requests = self.cold.remove(&key.1).unwrap_or_default();
         self.deferred -= requests.len();
         self.waker.mark_dirty(key);
+        let dropped = self
+            .held_signals
+            .drain()
+            .map(|held| self.waker.signal(held))
+            .sum();
+        self.cluster.counters().signals_dropped.inc_by(dropped);
         requests
     }
 
@@ -435,7 +444,7 @@ impl Lane<'_> {
 
     /// The event for a dequeued signal; `None` if the lane no longer follows its channels. If a fence that precedes the signal is still
     /// unsent, requeues the signal and returns `None`, so that the fenced user does not receive it.
-    fn signal(&self, mut queued: QueuedSignal<Vec<FeedKey>>) -> Option<FeedEvent> {
+    fn signal(&mut self, mut queued: QueuedSignal<Vec<FeedKey>>) -> Option<FeedEvent> {
         queued
             .recipients
             .retain(|(_, number)| self.feeds.contains_key(number));
@@ -448,10 +457,14 @@ impl Lane<'_> {
         };
         let unfenced: Vec<FeedKey> = queued.recipients.iter().filter(unfenced).copied().collect();
         if !unfenced.is_empty() {
-            unfenced
-                .into_iter()
-                .for_each(|channel| self.waker.mark_dirty(channel));
-            let dropped = self.waker.signal(queued);
+            let dropped = if unfenced.iter().any(|(_, number)| self.cold.contains_key(number)) {
+                self.held_signals.push(0, queued)
+            } else {
+                unfenced
+                    .into_iter()
+                    .for_each(|channel| self.waker.mark_dirty(channel));
+                self.waker.signal(queued)
+            };
             self.cluster.counters().signals_dropped.inc_by(dropped);
             return None;
         }

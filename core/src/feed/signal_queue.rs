@@ -52,6 +52,11 @@ impl<T> SignalQueue<T> {
         dropped
     }
 
+    /// Removes all signals, the oldest first.
+    pub fn drain(&mut self) -> impl Iterator<Item = QueuedSignal<T>> {
+        self.waiting.drain(..).map(|(_, signal)| signal)
+    }
+
     /// Dequeues the next signal if the wake-ups ahead of it are among the first `dequeued`. Also returns the number of expired signals
     /// dropped.
     pub fn dequeue(&mut self, dequeued: u64, now: Instant) -> (Option<QueuedSignal<T>>, u64) {

@@ -18,7 +18,10 @@ use throng_raft_store::store::{DeferredBatch, Limit, OnDurable, Reads, Records, 
 use throng_raft_store::{Batch, HeedStore, NodeStore, Store, StoreFailure, StoreMetrics, Table};
 use tokio::sync::watch;
 
-use crate::support::{TestCluster, TestPeer, code_of, follow, page, rebind, until, until_async};
+use crate::signals::signal;
+use crate::support::{
+    TestCluster, TestPeer, code_of, follow, mute, now_ms, page, rebind, until, until_async,
+};
 
 /// The text of a message whose page hangs, and of one whose page is never cached.
 const HUNG: &str = "on a page that hangs";
@@ -234,4 +237,37 @@ async fn while_history_reads_block_their_shard_acks_sends_and_serves_other_reads
     };
     assert_eq!(page.entries[0].body, HUNG);
     assert!(matches!(feed.next().await, Some(FeedEvent::Opened { channel, .. }) if channel == hall.number));
+}
+
+/// On one thread, a lane that spins blocks the whole node until the signal has expired.
+#[tokio::test]
+async fn a_signal_behind_the_fence_of_a_cold_channel_waits_without_blocking_its_thread() {
+    let stall = StallGuard(Arc::default());
+    let cluster = start(&stall.0).await;
+    let edge = cluster.edge();
+    let (ann, hall, grant) = edge.town().await;
+    let bob = edge.join("bob").await;
+    edge.append(&hall, &grant, 9, "first").await.unwrap();
+    old_page(&edge, &hall, &grant, HUNG).await;
+    edge.fence(&mute("bob", bob, now_ms() + 600_000, Some(ann))).await;
+    let leader = cluster.leader_of(hall.shard).await;
+    let blocked_threads = || stall.0.blocked_threads.load(Ordering::Relaxed);
+    // The page is served from memory until its checkpoint.
+    let hung_page = page(&hall, Anchor::Seq(Seq(1)), Direction::After, 1, Some(&grant));
+    tokio::select! {
+        () = async { loop { let _ = edge.ask_node(leader, &hung_page).await; } } => {}
+        () = until("the read blocks", || blocked_threads() > 0) => {}
+    }
+    let before = blocked_threads();
+    let mut feed = edge.feed(leader).await;
+    feed.send(&follow(&hall, 1, 0)).await;
+    assert!(matches!(feed.next().await, Some(FeedEvent::Opened { .. })));
+    until("the feed blocks", || blocked_threads() > before).await;
+
+    let typing = signal(1, Some(&hall), hall.shard, &grant);
+    assert_eq!(edge.ask(&typing).await, Ok(Reply::Done));
+    drop(stall);
+    assert!(matches!(feed.next().await, Some(FeedEvent::Batch { .. })));
+    assert!(matches!(feed.next().await, Some(FeedEvent::Fence { .. })));
+    assert!(matches!(feed.next().await, Some(FeedEvent::Signal { .. })));
 }

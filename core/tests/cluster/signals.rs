@@ -10,7 +10,7 @@ use throng_protocol::ids::{ShardId, UserNumber};
 
 use crate::support::{TestCluster, TestFeed, message_of, mute, now_ms, user};
 
-fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant) -> Request {
+pub(crate) fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant) -> Request {
     ShardRequest::Signal(Signal {
         id,
         channel: channel.map(|info| info.number),
