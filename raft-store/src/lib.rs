@@ -26,18 +26,19 @@
 //!
 //! ```text
 //! append, vote ─► group commit ─► WAL (fsync) ─► memtable ─► checkpoint (1 s) ─► LMDB (fsync)
-//! apply ─► write buffer ─► flush (1 s) ─► late changes ───────────┘
+//! apply ─► write buffer ─► flush (1 to 20 s) ─► late changes ─────┘
 //! ```
 //!
 //! | data | durable | after a crash |
 //! |---|---|---|
 //! | log entry, vote | at the fsync of its WAL record, before openraft is notified | replayed from the WAL into LMDB |
-//! | applied state | with the first checkpoint after its flush, about 2 s after `apply`; it bypasses the WAL | reapplied from the Raft log |
+//! | applied state | with the first checkpoint after its flush, 2 s or more after `apply`; it bypasses the WAL | reapplied from the Raft log |
 //! | log purge | with a checkpoint, after the state that it relies on | the log is longer than necessary |
 //! | sealed block | when the index refers to it, after the fsync of its segment | its records are still in LMDB |
 //! | installed snapshot | when one metadata record switches to its generation | the whole old state or the whole new one |
 //!
-//! A group commit above 1 MiB goes straight to LMDB. So does every write to a store of format 1, which has no WAL.
+//! A group commit above 1 MiB goes straight to LMDB. So does every write to a store of format 1, which has no WAL. From format 5 on,
+//! the log entries of a busy store stay in the WAL and the memtable, and most are purged before a checkpoint would copy them.
 //!
 //! # Read path
 //!

@@ -13,6 +13,7 @@ mod packing;
 pub(crate) mod pages;
 pub(crate) mod read_only;
 mod reads;
+mod retention;
 pub(crate) mod segment_files;
 mod sizes;
 mod wal_position;
@@ -198,6 +199,12 @@ impl HeedStore {
         Self::open_with(dir, map_bytes, closed::reject_corrupt)
     }
 
+    /// For tests: retains log entries in WAL files of this size, at any rate of writes.
+    #[doc(hidden)]
+    pub fn force_retention(&self, file_bytes: usize) {
+        self.disk.force_retention(file_bytes);
+    }
+
     /// The shards that have segments.
     pub(crate) fn sealed_shards(&self) -> Vec<ShardId> {
         self.disk.segments.shard_bytes().into_keys().collect()
@@ -244,17 +251,20 @@ fn replay_wal(
     let data = dir.join(dir::DATA);
     let heed_error = |error| open_error(&data, &error);
     let (table, position) = wal_position::open(env).map_err(heed_error)?;
-    let recovered = wal::recover(dir, &position.salt, position.lsn)?;
-    if let Some(last) = recovered.records.last() {
+    let recovered = wal::recover(dir, &position)?;
+    // Only a damaged WAL ends before `state_lsn`.
+    let last = recovered
+        .records
+        .last()
+        .map_or(0, |last| last.lsn)
+        .max(position.state_lsn);
+    if last > position.lsn {
         let ops = recovered.records.iter().flat_map(|record| &record.ops);
-        let position = WalPosition {
-            lsn: last.lsn,
-            ..position
-        };
+        let position = WalPosition::complete(position.salt, last);
         let replayed = sizes.track(env, &tables.state, |sizes| {
             let mut txn = env.write_txn()?;
             tables.apply(&mut txn, sizes, &mut ops.map(Change::from))?;
-            wal_position::put(&mut txn, &table, position)?;
+            wal_position::put(&mut txn, &table, &position)?;
             txn.commit()
         });
         replayed.map_err(heed_error)?;

@@ -46,12 +46,18 @@ use crate::store::{Batch, DeferredBatch, Limit, Store, StoreFailure, Table, subm
 /// writes at full speed, so that a leader whose own disk stalls keeps serving while a quorum of other nodes fsyncs.
 pub const UNFLUSHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// How long applied records are buffered before a flush. Most messages rewrite the same few records of their channel and shard, and a
-/// restart reapplies only the last seconds.
+/// How long applied records are buffered before a flush, if few others follow.
 pub(crate) const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The buffered bytes that trigger a flush at once.
-const FLUSH_BYTES: usize = 4 * 1024 * 1024;
+/// A buffer that has grown by this much in one interval, about ten messages, waits for another, up to [`FLUSH_INTERVALS_MAX`] in all.
+/// A flush writes at least three pages for each channel that it touches, so the longer its runs of records, the fewer pages per message.
+const GROWING_BYTES: usize = 4 * 1024;
+
+/// This bounds the log that a restart reapplies, and the delay of the sealer's work.
+const FLUSH_INTERVALS_MAX: usize = 20;
+
+/// The buffered bytes that trigger a flush at once. The snapshot after 40,000 short messages comes earlier, and includes a flush.
+const FLUSH_BYTES: usize = 24 * 1024 * 1024;
 
 /// The number of flushes in flight at which the flush timer postpones the next one: more would not speed up a stalled disk, and every
 /// lookup searches each of them.
@@ -86,6 +92,8 @@ impl LiveState {
         BufferStatus {
             is_first: !std::mem::replace(&mut self.is_dirty, true),
             is_large: self.buffered_bytes >= FLUSH_BYTES,
+            bytes: self.buffered_bytes,
+            flushed: self.overlay.last(),
         }
     }
 
@@ -143,6 +151,9 @@ pub(crate) struct BufferStatus {
     is_first: bool,
     /// The buffer has reached [`FLUSH_BYTES`].
     is_large: bool,
+    bytes: usize,
+    /// The number of the last flush.
+    flushed: u64,
 }
 
 /// The durable position, and the bytes waiting for the disk.
@@ -267,7 +278,7 @@ impl ShardState {
             }
         } else if buffered.is_first {
             // The timer holds a weak reference: it must not keep an otherwise unused store open and locked.
-            tokio::spawn(schedule_flush(Arc::downgrade(self)));
+            tokio::spawn(schedule_flush(Arc::downgrade(self), buffered));
         }
         let is_over_limit = |flushed: &FlushState| flushed.waiting_bytes >= UNFLUSHED_BYTES_MAX;
         if is_over_limit(&self.flushed.borrow()) {
@@ -367,17 +378,24 @@ fn trim_if_idle(live: &RwLock<LiveState>, number: u64) {
     let _durable = live.map(|mut live| live.overlay.trim(number));
 }
 
-/// Starts a flush after [`FLUSH_INTERVAL`].
-async fn schedule_flush(state: Weak<ShardState>) {
-    loop {
+/// Flushes a buffer after [`FLUSH_INTERVAL`], or later while it grows. Ends early if another cause has flushed it.
+async fn schedule_flush(state: Weak<ShardState>, buffered: BufferStatus) {
+    let mut bytes = buffered.bytes;
+    for interval in 1.. {
         tokio::time::sleep(FLUSH_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
-        let (durable, waiting) = {
-            let mut live = state.live.write();
-            (state.trim(&mut live), live.overlay.flushing())
-        };
+        let mut live = state.live.write();
+        if live.overlay.last() != buffered.flushed {
+            return;
+        }
+        let durable = state.trim(&mut live);
+        let is_growing =
+            live.buffered_bytes >= std::mem::replace(&mut bytes, live.buffered_bytes) + GROWING_BYTES;
+        let is_due =
+            live.overlay.flushing() < BATCHES_MAX && (!is_growing || interval >= FLUSH_INTERVALS_MAX);
+        drop(live);
         drop(durable);
-        if waiting < BATCHES_MAX {
+        if is_due {
             return state.start_flush();
         }
     }

@@ -97,6 +97,11 @@ impl Op {
         }
     }
 
+    pub(crate) fn table(&self) -> Table {
+        let (Self::Put { table, .. } | Self::Delete { table, .. } | Self::DeleteRange { table, .. }) = self;
+        *table
+    }
+
     /// Bytes of keys and values.
     pub(crate) fn bytes(&self) -> usize {
         match self {

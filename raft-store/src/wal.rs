@@ -5,6 +5,9 @@
 //! sequence number (LSN) of the last one. The files `journal-0` and `journal-1` alternate: one is written while the other is
 //! checkpointed.
 //!
+//! In a busy store the WAL is also the Raft log: its entries stay here until they are purged, and a [position](WalPosition) tells
+//! recovery which of them to skip.
+//!
 //! # Recovery
 //!
 //! A power cut may tear the last record, which was never acknowledged. Any other missing record is corruption, because LSNs are
@@ -17,6 +20,7 @@
 
 mod file;
 pub(crate) mod memtable;
+mod position;
 mod record;
 
 use std::fs::{self, File};
@@ -32,6 +36,7 @@ use throng_protocol::sort;
 use crate::store::Op;
 use crate::store::dir::{self, OpenError};
 
+pub(crate) use position::{Purge, WalPosition};
 pub(crate) use record::{Salt, WalRecord};
 
 const FILES: [&str; 2] = ["journal-0", "journal-1"];
@@ -51,7 +56,6 @@ pub(crate) struct Wal {
     offset: usize,
     last: File,
     salt: Salt,
-    buffer: Vec<u8>,
 }
 
 impl Wal {
@@ -87,23 +91,34 @@ impl Wal {
             offset: 0,
             last,
             salt,
-            buffer: Vec::new(),
         })
     }
 
     /// Appends the record with the next LSN; it is durable when this returns.
     pub fn write(&mut self, lsn: u64, ops: &[&Op]) -> io::Result<()> {
-        self.buffer.clear();
-        record::write(&mut self.buffer, &self.salt, lsn, ops);
-        self.files[self.active].write(&self.buffer, self.offset)?;
-        self.offset += self.buffer.len();
+        let bytes = record::size(ops);
+        self.files[self.active].write(self.offset, bytes, &|out| {
+            record::write(out, &self.salt, lsn, ops)
+        })?;
+        self.offset += bytes;
         self.last.write_all_at(&encode_last(lsn), 0)
     }
 
-    /// Switches to the other file, whose records must all be checkpointed.
-    pub fn rotate(&mut self) {
+    /// The bytes of the records in the active file.
+    pub fn active_bytes(&self) -> usize {
+        self.offset
+    }
+
+    /// Switches to the other file, whose records must all be checkpointed. If that has not been trimmed recently, it is cut to `keep` bytes.
+    pub fn rotate(&mut self, keep: usize) {
         self.active = 1 - self.active;
         self.offset = 0;
+        self.files[self.active].trim_if_due(keep);
+    }
+
+    /// Cuts both files, whose records must all be checkpointed, so that the next start need not read them.
+    pub fn trim(&mut self) {
+        self.files.iter_mut().for_each(|file| file.trim(0));
     }
 
     /// Restarts at the beginning of the active file. The records of both files must be checkpointed.
@@ -130,14 +145,15 @@ pub(crate) struct Recovered {
     pub corruption: Option<String>,
 }
 
-/// Scans both files for the records after the LSN of the last checkpoint.
-pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Recovered, OpenError> {
+/// Scans both files for the changes that LMDB lacks.
+pub(crate) fn recover(dir: &Path, position: &WalPosition) -> Result<Recovered, OpenError> {
+    let (salt, checkpointed) = (&position.salt, position.lsn);
     let mut recovered = Recovered {
         records: Vec::new(),
         corruption: missing(dir),
     };
     // The highest LSN known to have been written or synced.
-    let mut last = synced(dir)?;
+    let mut last = synced(dir)?.max(position.state_lsn);
     for name in FILES {
         let path = dir.join(name);
         let file = match fs::read(&path) {
@@ -151,7 +167,7 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
         };
         let mut offset = 0;
         while offset < file.len() {
-            let Some(record) = record::read(&file, salt, offset) else {
+            let Some(mut record) = record::read(&file, salt, offset) else {
                 // Stale bytes of an earlier pass through the file.
                 offset += record::ALIGNMENT;
                 continue;
@@ -159,6 +175,7 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
             offset = record.end;
             last = last.max(record.lsn);
             if record.lsn > checkpointed {
+                record.ops.retain(|op| position.lacks(op, record.lsn));
                 recovered.records.push(record);
             }
         }

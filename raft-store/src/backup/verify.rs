@@ -107,23 +107,27 @@ pub fn verify(dir: &Path) -> Result<StoreSummary, VerifyError> {
 
 /// Like [`verify`](fn@verify), and also returns the shards that the store lacks.
 pub fn verify_contents(dir: &Path) -> Result<Contents, VerifyError> {
-    verify_with(dir, closed::reject_corrupt)
+    verify_with(dir, false)
 }
 
-/// Like [`verify`](fn@verify), but accepts a store whose WAL is damaged or missing. It then lacks the writes since its last checkpoint,
-/// which only a disaster recovery can make safe.
+/// Like [`verify`](fn@verify), but accepts a store whose WAL is damaged or missing. It then lacks the writes that were only there, and
+/// a log can end before its applied state. Only a disaster recovery can make that safe.
 pub fn verify_without_wal(dir: &Path) -> Result<Contents, VerifyError> {
-    verify_with(dir, closed::reject_corrupt_checkpoint)
+    verify_with(dir, true)
 }
 
-fn verify_with(dir: &Path, check: closed::Check) -> Result<Contents, VerifyError> {
+fn verify_with(dir: &Path, without_wal: bool) -> Result<Contents, VerifyError> {
     if !is_store(dir) {
         return Err(VerifyError::NoStore(dir.to_owned()));
     }
+    let check = match without_wal {
+        true => closed::reject_corrupt_checkpoint,
+        false => closed::reject_corrupt,
+    };
     let store = ReadOnlyStore::open_with(dir, check)?;
     let mut result = Ok(Contents::default());
     let read = store.read(&mut |reads| {
-        result = check_shards(reads);
+        result = check_shards(reads, without_wal);
         Ok(())
     });
     read.map_err(|error: StoreFailure| InspectError::Store(error))?;
@@ -132,7 +136,7 @@ fn verify_with(dir: &Path, check: closed::Check) -> Result<Contents, VerifyError
     Ok(contents)
 }
 
-fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
+fn check_shards(reads: &dyn Reads, without_wal: bool) -> Result<Contents, VerifyError> {
     let shards = inspect::shards(reads)?;
     let mut summary = StoreSummary {
         shards: shards.len(),
@@ -149,7 +153,7 @@ fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
             payload: Bytes::new(),
             ..entry
         };
-        let replica = inspect::dump_with(reads, *shard, without_payload, |key, value| {
+        let mut replica = inspect::dump_with(reads, *shard, without_payload, |key, value| {
             summary.count(&key);
             if *shard == META_SHARD && key[..] == keys::map()[..] {
                 map = Some((key, value));
@@ -157,6 +161,10 @@ fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
                 placement = Some((key, value));
             }
         })?;
+        if without_wal && replica.applied > replica.last() {
+            replica.log.clear();
+            replica.purged = replica.applied;
+        }
         replica.check().map_err(VerifyError::Incomplete)?;
         let end = replica.last().map_or(0, |last| last.index);
         summary.ends.insert(shard.0, end);

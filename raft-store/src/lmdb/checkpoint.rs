@@ -6,10 +6,12 @@
 //! late changes ─► queued once all earlier groups are synced ─► LMDB, after the checkpoint of those groups
 //! ```
 //!
+//! While the store is busy, a checkpoint leaves the log entries [in the WAL](super::retention).
+//!
 //! Releases that know only the first [cluster version](ClusterVersion) have no WAL, and refuse a directory of a later format.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -19,30 +21,29 @@ use heed::{Env, RwTxn, WithoutTls};
 use parking_lot::{Condvar, Mutex};
 use throng_protocol::model::ClusterVersion;
 
-use super::packing::packed;
 use super::pages::residency::PageMap;
 use super::reads::HeedReads;
+use super::retention::{RETAINING_FORMAT, Retention};
 use super::segment_files::SegmentFiles;
 use super::sizes::SizeTracker;
-use super::wal_position::WalPosition;
-use super::{Db, Tables, WAL_FORMAT, disk_full, failure, wal_position};
+use super::{Db, Tables, WAL_FORMAT, disk_full, failure, packing, wal_position};
 use crate::store::dir::StoreDir;
 use crate::store::group_commit::CommitBackend;
 use crate::store::lookup::Lookup;
 use crate::store::metrics::StoreMetrics;
 use crate::store::sizes::StateSizes;
-use crate::store::{DeferredBatch, FailureKind, Limit, OnDurable, Op, StoreFailure, closed};
+use crate::store::{Batch, DeferredBatch, FailureKind, Limit, OnDurable, Op, StoreFailure, Table, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
-use crate::wal::{self, Wal};
+use crate::wal::{self, Purge, Salt, Wal, WalPosition};
 
 /// The longest time between a WAL write and the start of its checkpoint. A hot key is written to LMDB once per interval, and a restart
-/// replays no more than that.
+/// replays no more than that and the retained log entries.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The backlog that triggers a checkpoint early: about 50 ms of work.
 const CHECKPOINT_BYTES: usize = 8 * 1024 * 1024;
 
-/// The backlog at which group commits wait for the checkpointer (backpressure).
+/// The memtable's backlog at which group commits wait for the checkpointer (backpressure). Producers of late changes bound their own.
 const BACKLOG_BYTES_MAX: usize = 4 * CHECKPOINT_BYTES;
 
 /// The largest group commit that goes to the WAL. Larger ones go straight to LMDB instead of being written twice.
@@ -70,8 +71,8 @@ pub(super) struct Disk {
     /// Changes that are not checkpointed yet.
     memtable: Memtable,
     wal: Mutex<Option<OpenWal>>,
-    /// Whether `wal` is open. It is a separate flag because the lock of `wal` is held during fsync.
-    has_wal: AtomicBool,
+    /// The table of the checkpoint position, once `wal` is open. It is separate because the lock of `wal` is held during fsync.
+    positions: OnceLock<Db>,
     progress: Mutex<Progress>,
     changed: Condvar,
     /// Puts the writer into the failed state.
@@ -84,12 +85,23 @@ pub(super) struct Disk {
     dir: StoreDir,
 }
 
-/// The WAL and the last LSN assigned, including to group commits that bypassed it.
 struct OpenWal {
     wal: Wal,
-    last: WalPosition,
-    /// The table that stores the checkpoint position.
-    table: Db,
+    salt: Salt,
+    /// The last LSN assigned, including to group commits that bypassed the WAL.
+    last: u64,
+    /// The last LSN in the file that is not active.
+    rotated: u64,
+}
+
+/// The work of one checkpoint.
+struct Checkpoint {
+    layer: Arc<Layer>,
+    deferred: Vec<(DeferredBatch, OnDurable)>,
+    /// The LSN of the layer's last record.
+    last: u64,
+    /// The LSN up to which log entries are copied. The later ones are retained.
+    copied: u64,
 }
 
 /// The checkpointer's progress.
@@ -98,8 +110,13 @@ struct Progress {
     /// When the oldest change of the backlog was added; `bytes` is the backlog's size.
     since: Option<Instant>,
     bytes: usize,
-    /// The last LSN in LMDB.
-    checkpointed: u64,
+    /// The part of `bytes` that is late changes.
+    deferred_bytes: usize,
+    /// The position in LMDB.
+    position: WalPosition,
+    retention: Retention,
+    /// A caller is waiting until LMDB has all log entries up to this LSN.
+    awaited: u64,
     /// Late changes, which bypass the WAL, with their callbacks.
     deferred: Vec<(DeferredBatch, OnDurable)>,
     /// The number of late changes submitted, of which `deferred_written` are in LMDB.
@@ -127,7 +144,7 @@ impl Disk {
             sizes,
             memtable: Memtable::default(),
             wal: Mutex::default(),
-            has_wal: AtomicBool::default(),
+            positions: OnceLock::new(),
             progress: Mutex::default(),
             changed: Condvar::new(),
             fail_writer: OnceLock::new(),
@@ -152,30 +169,39 @@ impl Disk {
         if wal.is_none() && self.dir.level() >= WAL_FORMAT {
             let failed =
                 |error| disk_full::cause(&error, self.env.path()).unwrap_or_else(|| io::Error::other(error));
-            let (table, last) = wal_position::open(&self.env).map_err(failed)?;
-            self.progress.lock().checkpointed = last.lsn;
+            let (table, position) = wal_position::open(&self.env).map_err(failed)?;
             *wal = Some(OpenWal {
-                wal: Wal::open(self.dir.dir(), last.salt)?,
-                last,
-                table,
+                wal: Wal::open(self.dir.dir(), position.salt)?,
+                salt: position.salt,
+                last: position.lsn,
+                rotated: 0,
             });
-            self.has_wal.store(true, Ordering::Release);
+            self.progress.lock().position = position;
+            let _ = self.positions.set(table);
         }
         Ok(())
     }
 
     /// Marks the store as cleanly closed if LMDB has every WAL record. Nothing may be written afterwards.
     fn close_wal(&self) {
-        let Some(last) = self.wal.lock().as_ref().map(|open| open.last.lsn) else {
+        let Some(open) = &mut *self.wal.lock() else {
             return;
         };
-        let is_clean = {
-            let progress = self.progress.lock();
-            progress.failure.is_none() && progress.checkpointed >= last
-        };
-        if is_clean && let Err(error) = wal::mark_clean(self.dir.dir()) {
-            tracing::warn!(%error, "cannot mark the store as cleanly closed; keep its WAL files");
+        let progress = self.progress.lock();
+        if progress.failure.is_none() && progress.position.lsn >= open.last {
+            match wal::mark_clean(self.dir.dir()) {
+                Ok(()) if self.dir.level() >= RETAINING_FORMAT => open.wal.trim(),
+                Ok(()) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "cannot mark the store as cleanly closed; keep its WAL files")
+                }
+            }
         }
+    }
+
+    pub fn force_retention(&self, file_bytes: usize) {
+        let retention = &mut self.progress.lock().retention;
+        (retention.file_bytes, retention.is_forced) = (file_bytes, true);
     }
 
     pub fn dir(&self) -> &StoreDir {
@@ -203,7 +229,7 @@ impl Disk {
 
     /// Whether the store has a WAL, and so can defer late changes to a checkpoint.
     pub fn has_wal(&self) -> bool {
-        self.has_wal.load(Ordering::Acquire)
+        self.positions.get().is_some()
     }
 
     /// Queues changes for the next checkpoint. Everything submitted before them is in the WAL.
@@ -214,6 +240,7 @@ impl Disk {
             return on_durable(Err(failure));
         }
         progress.bytes += changes.bytes;
+        progress.deferred_bytes += changes.bytes;
         progress.deferred.push((changes, on_durable));
         progress.deferred_submitted += 1;
         self.wake_checkpointer(&mut progress);
@@ -246,6 +273,7 @@ impl Disk {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            positions: self.positions.get().copied(),
             segments: &self.segments,
             pages: self.pages.as_ref(),
             is_probed: Default::default(),
@@ -265,10 +293,11 @@ impl Disk {
 
     /// Waits until LMDB has everything that is durable now. After a failure LMDB may lack late changes, which can be recomputed.
     pub fn flush(&self) -> Result<(), StoreFailure> {
-        let last = self.wal.lock().as_ref().map_or(0, |wal| wal.last.lsn);
+        let last = self.wal.lock().as_ref().map_or(0, |wal| wal.last);
         let mut progress = self.progress.lock();
+        progress.awaited = progress.awaited.max(last);
         let deferred = progress.deferred_submitted;
-        while progress.checkpointed < last
+        while progress.position.lsn < last
             || (progress.deferred_written < deferred && progress.failure.is_none())
         {
             if let Some(failure) = &progress.failure {
@@ -295,14 +324,15 @@ impl Disk {
             drop(wal);
             return self.write_through(ops);
         };
-        let written = wal.write(last.lsn + 1, ops);
+        let written = wal.write(*last + 1, ops);
         written.map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => disk_full::failure(&error),
             _ => StoreFailure::new(FailureKind::Io, format!("writing the WAL: {error}")),
         })?;
-        last.lsn += 1;
-        self.memtable.add(last.lsn, changes(ops, removed));
+        *last += 1;
+        self.memtable.add(*last, changes(ops, removed));
         let mut progress = self.progress.lock();
+        progress.retention.on_write(bytes);
         progress.bytes += bytes;
         self.wake_checkpointer(&mut progress);
         Ok(())
@@ -320,7 +350,7 @@ impl Disk {
     /// Blocks while the backlog is at [`BACKLOG_BYTES_MAX`].
     fn wait_for_backlog(&self) -> Result<(), StoreFailure> {
         let mut progress = self.progress.lock();
-        while progress.failure.is_none() && progress.bytes >= BACKLOG_BYTES_MAX {
+        while progress.failure.is_none() && progress.bytes - progress.deferred_bytes >= BACKLOG_BYTES_MAX {
             self.changed.wait(&mut progress);
         }
         progress.failure.clone().map_or(Ok(()), Err)
@@ -356,73 +386,172 @@ impl Disk {
         }
         self.prefetch_deleted(&mut ops.iter().copied());
         let mut wal = self.wal.lock();
-        let next = wal.as_ref().map(|wal| {
-            let lsn = wal.last.lsn + 1;
-            (wal.table, WalPosition { lsn, ..wal.last })
-        });
-        self.commit(next, |txn, sizes| {
-            self.tables.apply(txn, sizes, &mut packed(ops).map(Into::into))
+        let next = wal
+            .as_ref()
+            .map(|wal| WalPosition::complete(wal.salt, wal.last + 1));
+        self.commit(next.as_ref(), |txn, sizes| {
+            packing::apply(&self.tables, txn, sizes, ops)
         })?;
-        if let (Some(open), Some((_, next))) = (&mut *wal, next) {
-            open.last = next;
+        if let (Some(open), Some(next)) = (&mut *wal, next) {
+            open.last = next.lsn;
             open.wal.rewind();
-            self.progress.lock().checkpointed = next.lsn;
+            self.progress.lock().position = next;
         }
         Ok(())
     }
 
-    /// Writes the memtable to LMDB in one transaction, then the late changes in another.
-    fn checkpoint(&self) -> Result<(), StoreFailure> {
-        let (layer, table, last, deferred) = {
-            let mut wal = self.wal.lock();
-            let Some(open) = &mut *wal else {
-                return Ok(());
-            };
-            let mut progress = self.progress.lock();
-            progress.since = None;
-            progress.bytes = 0;
-            progress.requested = false;
-            // Unblocks a writer that waits for the backlog.
-            self.changed.notify_all();
-            open.wal.rotate();
-            let deferred = std::mem::take(&mut progress.deferred);
-            (self.memtable.rotate(), open.table, open.last, deferred)
-        };
-        let written = self.commit(Some((table, last)), |txn, sizes| self.put_all(txn, sizes, &layer));
-        if written.is_ok() {
-            self.memtable.drop_immutable();
-            self.progress.lock().checkpointed = last.lsn;
-            self.changed.notify_all();
+    /// Freezes the memtable, takes the late changes, and switches to the other WAL file if that is due and the file is free.
+    fn start_checkpoint(&self) -> Option<Checkpoint> {
+        let mut wal = self.wal.lock();
+        let open = wal.as_mut()?;
+        let mut progress = self.progress.lock();
+        (progress.since, progress.bytes, progress.requested) = (None, 0, false);
+        progress.deferred_bytes = 0;
+        // Unblocks a writer that waits for the backlog.
+        self.changed.notify_all();
+        let (checkpointed, file_bytes) = (progress.position.lsn, progress.retention.file_bytes);
+        let is_busy =
+            progress.retention.is_busy(self.env.info().map_size) && self.dir.level() >= RETAINING_FORMAT;
+        let retains = is_busy && !progress.closing && progress.awaited <= checkpointed;
+        let mut copied = if retains { checkpointed } else { open.last };
+        let deferred = std::mem::take(&mut progress.deferred);
+        if !retains || open.wal.active_bytes() >= file_bytes {
+            if open.rotated <= checkpointed {
+                drop(progress);
+                open.wal.rotate(if is_busy { file_bytes } else { 0 });
+                open.rotated = open.last;
+            } else if retains {
+                // This checkpoint frees the other file, and the next one follows at once.
+                (copied, progress.requested) = (open.rotated, true);
+            }
         }
-        // Late changes get a separate transaction. Until the memtable's immutable layer is dropped it shadows LMDB, and a reader must not
-        // see that layer's older records among newer ones.
+        Some(Checkpoint {
+            layer: self.memtable.rotate(),
+            deferred,
+            last: open.last,
+            copied,
+        })
+    }
+
+    fn checkpoint(&self) -> Result<(), StoreFailure> {
+        let Some(Checkpoint {
+            layer,
+            deferred,
+            last,
+            copied,
+        }) = self.start_checkpoint()
+        else {
+            return Ok(());
+        };
         let (changes, waiting): (Vec<_>, Vec<_>) = deferred.into_iter().unzip();
-        let written = written.and_then(|()| self.write_deferred(changes));
+        let build = AssertUnwindSafe(|| Vec::from_iter(changes.into_iter().map(DeferredBatch::build)));
+        let (written, can_retry) = match catch_unwind(build) {
+            Ok(batches) => {
+                let written = self.write_checkpoint(&layer, &batches, last, copied);
+                let is_full = matches!(&written, Err(failure) if failure.kind == FailureKind::Full);
+                (written, is_full)
+            }
+            Err(_) => (Err(panicked()), true),
+        };
+        // A backup of the failed store needs every acked write, but no late change.
+        if can_retry && !waiting.is_empty() && self.progress.lock().position.lsn < last {
+            let _ = self.write_checkpoint(&layer, &[], last, last);
+        }
         for on_durable in waiting {
             self.notify(on_durable, written.clone());
         }
         written
     }
 
-    fn write_deferred(&self, deferred: Vec<DeferredBatch>) -> Result<(), StoreFailure> {
-        let count = deferred.len() as u64;
-        if count > 0 {
-            self.commit(None, |txn, sizes| {
-                let mut batches = deferred.into_iter().map(DeferredBatch::build);
-                batches.try_for_each(|batch| {
-                    self.prefetch_deleted(&mut batch.ops().iter());
-                    self.tables
-                        .apply(txn, sizes, &mut packed(batch.ops()).map(Into::into))
-                })
-            })?;
-            self.progress.lock().deferred_written += count;
-            self.changed.notify_all();
+    /// Writes the memtable to LMDB in one transaction, then the late changes in another. Until the immutable layer is released it
+    /// shadows LMDB, and a reader must not see that layer's older records among newer ones.
+    fn write_checkpoint(
+        &self,
+        layer: &Layer,
+        late: &[Batch],
+        last: u64,
+        mut copied: u64,
+    ) -> Result<(), StoreFailure> {
+        let late_ops = || late.iter().flat_map(Batch::ops);
+        let (mut purges, mut has_log_writes) = (Vec::new(), false);
+        for op in late_ops().filter(|op| op.table() == Table::Log) {
+            match op.clone() {
+                Op::DeleteRange { from, to, .. } => purges.push(Purge { lsn: last, from, to }),
+                Op::Put { .. } | Op::Delete { .. } => has_log_writes = true,
+            }
         }
+        let before = self.progress.lock().position.clone();
+        let mut position = WalPosition {
+            state_lsn: last,
+            ..before.clone()
+        };
+        // Retained entries are copied after the purges, which spare most of them. A position can record no other late change of the log.
+        if has_log_writes || copied == last && before.lsn == before.state_lsn {
+            (position, copied) = (WalPosition::complete(before.salt, last), last);
+        }
+        self.commit(Some(&position), |txn, sizes| {
+            for table in [Table::Meta, Table::State] {
+                self.put_all(txn, sizes, layer, table, &before)?;
+            }
+            self.copy_log(txn, sizes, Some(layer), &before, position.lsn)
+        })?;
+        self.memtable.release(position.lsn);
+        if position.lsn == copied {
+            self.publish(position.clone(), 0);
+            if late.is_empty() {
+                return Ok(());
+            }
+        }
+        let retains = position.lsn < last;
+        position.purges.append(&mut purges);
+        let before = position.clone();
+        position.lsn = copied;
+        position.purges.retain(|purge| purge.lsn > copied);
+        self.commit(Some(&position).filter(|_| retains), |txn, sizes| {
+            self.prefetch_deleted(&mut late_ops());
+            packing::apply(&self.tables, txn, sizes, &Vec::from_iter(late_ops()))?;
+            self.copy_log(txn, sizes, None, &before, copied)
+        })?;
+        self.memtable.release(copied);
+        self.publish(position, late.len());
         Ok(())
     }
 
-    fn put_all(&self, txn: &mut RwTxn<'_>, sizes: &mut StateSizes, layer: &Layer) -> heed::Result<()> {
-        layer.each_table(|table, records| {
+    /// Ends a checkpoint that has written this number of late batches. Retained entries need another one.
+    fn publish(&self, position: WalPosition, late: usize) {
+        let mut progress = self.progress.lock();
+        progress.deferred_written += late as u64;
+        if position.lsn < position.state_lsn {
+            progress.since.get_or_insert_with(Instant::now);
+        }
+        progress.position = position;
+        self.changed.notify_all();
+    }
+
+    /// Copies the log entries that follow a position, up to an LSN, from the retained layers and then from `newest`.
+    fn copy_log(
+        &self,
+        txn: &mut RwTxn<'_>,
+        sizes: &mut StateSizes,
+        newest: Option<&Layer>,
+        position: &WalPosition,
+        through: u64,
+    ) -> heed::Result<()> {
+        let retained = self.memtable.retained();
+        let layers = retained.iter().map(Arc::as_ref).chain(newest);
+        let mut due = layers.filter(|layer| layer.lsn() <= through);
+        due.try_for_each(|layer| self.put_all(txn, sizes, layer, Table::Log, position))
+    }
+
+    fn put_all(
+        &self,
+        txn: &mut RwTxn<'_>,
+        sizes: &mut StateSizes,
+        layer: &Layer,
+        table: Table,
+        position: &WalPosition,
+    ) -> heed::Result<()> {
+        layer.visit(table, position, &mut |records| {
             let mut changes = records.map(|(key, value)| match value {
                 Some(value) => super::Change::Put(table, key, value),
                 None => super::Change::Delete(table, key),
@@ -433,14 +562,14 @@ impl Disk {
 
     fn commit(
         &self,
-        position: Option<(Db, WalPosition)>,
+        position: Option<&WalPosition>,
         change: impl FnOnce(&mut RwTxn<'_>, &mut StateSizes) -> heed::Result<()>,
     ) -> Result<(), StoreFailure> {
         let committed = self.sizes.track(&self.env, &self.tables.state, |sizes| {
             let mut txn = self.env.write_txn()?;
             change(&mut txn, sizes)?;
-            if let Some((table, position)) = position {
-                wal_position::put(&mut txn, &table, position)?;
+            if let Some((table, position)) = self.positions.get().zip(position) {
+                wal_position::put(&mut txn, table, position)?;
             }
             self.metrics.checkpoints.start();
             let committed = txn.commit();
@@ -516,10 +645,13 @@ struct PanicGuard<'a>(&'a Disk);
 impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            let reason = "the checkpoint thread panicked";
-            self.0.fail(StoreFailure::new(FailureKind::Io, reason));
+            self.0.fail(panicked());
         }
     }
+}
+
+fn panicked() -> StoreFailure {
+    StoreFailure::new(FailureKind::Io, "the checkpoint thread panicked")
 }
 
 /// The writer thread's handle on a [`Disk`]; owns the checkpointer.

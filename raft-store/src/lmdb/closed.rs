@@ -9,7 +9,6 @@ pub use crate::compat::lmdb_closed::*;
 use crate::lmdb::map;
 use crate::lmdb::pages::{self, Corruption};
 use crate::lmdb::sizes::SizesAt;
-use crate::lmdb::wal_position::WalPosition;
 use crate::store::dir::{self, OpenError};
 use crate::wal;
 
@@ -85,9 +84,9 @@ fn check(
     match pages::check(&data) {
         Ok(checked) => {
             on_counted(&checked.sizes);
-            if let Some(WalPosition { lsn, salt }) = checked.wal
+            if let Some(position) = &checked.wal
                 && !without_wal
-                && let Some(reason) = wal::recover(dir, &salt, lsn)?.corruption
+                && let Some(reason) = wal::recover(dir, position)?.corruption
             {
                 return pages(reason);
             }

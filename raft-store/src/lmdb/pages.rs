@@ -90,10 +90,13 @@ pub(crate) fn check(data: &Path) -> Result<CheckReport, Corruption> {
         .is_some_and(|(_, name, _)| name == wal_position::TABLE.as_bytes())
     {
         let (_, _, tree) = tables.remove(0);
-        walk.tree(&tree, Order::Bytes, &mut |_, page, node| {
+        walk.tree(&tree, Order::Bytes, &mut |walk, page, node| {
             let position = match node.value {
                 Value::Inline(value) => wal_position::read(node.key, value),
-                Value::Overflow { .. } | Value::Tree(_) => None,
+                Value::Overflow { first, bytes } => {
+                    wal_position::read(node.key, &walk.overflow(first, bytes)?)
+                }
+                Value::Tree(_) => None,
             };
             match position {
                 Some(_) => wal = position,

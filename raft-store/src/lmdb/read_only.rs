@@ -68,7 +68,7 @@ impl ReadOnlyStore {
             _lock: lock,
         };
         if let Some(position) = wal_position::stored(&store.env).map_err(heed_error)? {
-            let records = wal::recover(dir, &position.salt, position.lsn)?.records;
+            let records = wal::recover(dir, &position)?.records;
             let replayed = store.replay(records);
             replayed.map_err(|failure| OpenError::corrupt(dir, failure.to_string()))?;
         }
@@ -97,6 +97,7 @@ impl ReadOnlyStore {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
             memtable,
+            positions: None,
             segments: &self.segments,
             pages: None,
             is_probed: Default::default(),

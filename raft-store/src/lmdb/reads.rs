@@ -10,12 +10,13 @@ use heed::{RoTxn, WithoutTls};
 
 use super::pages::residency::PageMap;
 use super::segment_files::SegmentFiles;
-use super::{Tables, failure};
+use super::{Db, Tables, failure, wal_position};
 use crate::store::keys::successor;
 use crate::store::lookup::Lookup;
 use crate::store::merged::{Item, order};
 use crate::store::segments::SegmentReads;
 use crate::store::{Limit, Reads, Records, StoreFailure, Table};
+use crate::wal::WalPosition;
 use crate::wal::memtable::View;
 
 /// One consistent view.
@@ -23,6 +24,8 @@ pub(super) struct HeedReads<'a> {
     pub txn: RoTxn<'a, WithoutTls>,
     pub tables: Tables,
     pub memtable: View,
+    /// The table of the checkpoint position, if that can supersede log entries of the memtable.
+    pub positions: Option<Db>,
     pub segments: &'a SegmentFiles,
     /// `None` for a store that relies on the kernel's readahead.
     pub pages: Option<&'a PageMap>,
@@ -33,6 +36,17 @@ pub(super) struct HeedReads<'a> {
 type RawRecord<'a> = heed::Result<(&'a [u8], &'a [u8])>;
 
 impl HeedReads<'_> {
+    /// The checkpoint position of this view, if reads of the table depend on it.
+    fn position(&self, table: Table) -> Result<Option<WalPosition>, StoreFailure> {
+        match self
+            .positions
+            .filter(|_| table == Table::Log && !self.memtable.is_empty(table))
+        {
+            Some(positions) => wal_position::get(&self.txn, &positions).map_err(|error| failure(&error)),
+            None => Ok(None),
+        }
+    }
+
     /// The keys of a range in LMDB and in the memtable, possibly with duplicates; `None` if there are `max` or more. Reads no values.
     pub fn keys(
         &self,
@@ -52,9 +66,15 @@ impl HeedReads<'_> {
             Err(error) => Err(failure(&error)),
         });
         let mut keys: Vec<Bytes> = keys.collect::<Result<_, _>>()?;
-        self.memtable.range(table, (from, to), false, |changed| {
-            keys.extend(changed.take(max).map(|(key, _)| Bytes::copy_from_slice(key)));
-        });
+        self.memtable.range(
+            table,
+            (from, to),
+            false,
+            self.position(table)?.as_ref(),
+            |changed| {
+                keys.extend(changed.take(max).map(|(key, _)| Bytes::copy_from_slice(key)));
+            },
+        );
         Ok((keys.len() < max).then_some(keys))
     }
 
@@ -104,13 +124,14 @@ impl HeedReads<'_> {
         reverse: bool,
         mut stored: impl Iterator<Item = RawRecord<'t>>,
     ) -> Result<Records, StoreFailure> {
+        let position = self.position(table)?;
         let mut result = ScanResult::new(limit);
         let mut from = Bytes::copy_from_slice(from);
         let mut to = Bytes::copy_from_slice(to);
         while !result.is_full() {
             let mut page = ScanResult::new(limit);
             let is_last = page.take(&mut stored).map_err(|error| failure(&error))?;
-            if self.memtable.is_empty() {
+            if self.memtable.is_empty(table) {
                 return Ok(page.records);
             }
             // Memtable changes beyond the last key of this batch are merged with the next batch.
@@ -120,9 +141,10 @@ impl HeedReads<'_> {
                 Some(last) => (from.clone(), successor(&last)),
                 None => (from.clone(), to.clone()),
             };
-            self.memtable.range(table, (&first, &end), reverse, |changed| {
-                result.extend_merged(page.records, changed, reverse);
-            });
+            self.memtable
+                .range(table, (&first, &end), reverse, position.as_ref(), |changed| {
+                    result.extend_merged(page.records, changed, reverse);
+                });
             if is_last {
                 break;
             }
@@ -138,7 +160,7 @@ impl HeedReads<'_> {
 
 impl Reads for HeedReads<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {
-        if let Some(changed) = self.memtable.get(table, key) {
+        if let Some(changed) = self.memtable.get(table, key, self.position(table)?.as_ref()) {
             return Ok(changed);
         }
         let value = self.tables.get(table).get(&self.txn, key);

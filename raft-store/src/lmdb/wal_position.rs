@@ -1,27 +1,18 @@
-//! The checkpoint position: the LSN of the last WAL record that is in LMDB, stored in a table of its own.
+//! The checkpoint position is stored in a table of its own.
 //!
 //! It is written in the same transaction as the records' changes, so the two always agree.
 
-use heed::{CommitOrAbort, Env, RwTxn, WithoutTls};
+use heed::{CommitOrAbort, Env, RoTxn, RwTxn, WithoutTls};
 
 use super::{Db, Raw};
 use crate::store::Table;
 use crate::store::record;
-use crate::wal::Salt;
+pub(crate) use crate::wal::WalPosition;
 
 /// The name of the table, which is part of the format. A store that never had a WAL does not have it.
 pub(crate) const TABLE: &str = "journal";
 
 const KEY: &[u8] = b"written";
-
-/// The table's only record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct WalPosition {
-    /// The LSN of the last WAL record that is in LMDB.
-    pub lsn: u64,
-    /// The salt of this store's WAL records.
-    pub salt: Salt,
-}
 
 /// Opens or creates the table, and reads the position.
 pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, WalPosition)> {
@@ -32,13 +23,11 @@ pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, WalPosition)> {
     })?;
     let table = created.unwrap_commit();
     let mut txn = env.write_txn()?;
-    if let Some(value) = table.get(&txn, KEY)? {
-        let stored = read(KEY, value).ok_or(heed::MdbError::Corrupted)?;
+    if let Some(stored) = get(&txn, &table)? {
         return Ok((table, stored));
     }
-    let (lsn, salt) = (0, rand::random());
-    let first = WalPosition { lsn, salt };
-    put(&mut txn, &table, first)?;
+    let first = WalPosition::complete(rand::random(), 0);
+    put(&mut txn, &table, &first)?;
     txn.commit()?;
     Ok((table, first))
 }
@@ -52,24 +41,22 @@ pub(super) fn stored(env: &Env<WithoutTls>) -> heed::Result<Option<WalPosition>>
     let CommitOrAbort::Commit(table) = opened else {
         return Ok(None);
     };
-    let txn = env.read_txn()?;
+    get(&env.read_txn()?, &table)
+}
+
+pub(super) fn get(txn: &RoTxn<'_, WithoutTls>, table: &Db) -> heed::Result<Option<WalPosition>> {
     let position = table
-        .get(&txn, KEY)?
+        .get(txn, KEY)?
         .map(|value| read(KEY, value).ok_or(heed::MdbError::Corrupted));
     Ok(position.transpose()?)
 }
 
-pub(super) fn put(txn: &mut RwTxn<'_>, table: &Db, position: WalPosition) -> heed::Result<()> {
-    let value = [&position.lsn.to_be_bytes()[..], &position.salt].concat();
-    table.put(txn, KEY, &record::seal(KEY, &value))
+pub(super) fn put(txn: &mut RwTxn<'_>, table: &Db, position: &WalPosition) -> heed::Result<()> {
+    table.put(txn, KEY, &record::seal(KEY, &position.encode()))
 }
 
 /// Decodes the table's record; `None` if it is corrupt.
 pub(crate) fn read(key: &[u8], value: &[u8]) -> Option<WalPosition> {
     record::check(Table::Meta, key, value).ok()?;
-    let (lsn, salt) = value.get(record::RECORD_HEADER_BYTES..)?.split_first_chunk()?;
-    (key == KEY).then_some(WalPosition {
-        lsn: u64::from_be_bytes(*lsn),
-        salt: salt.try_into().ok()?,
-    })
+    WalPosition::decode(value.get(record::RECORD_HEADER_BYTES..)?).filter(|_| key == KEY)
 }

@@ -336,6 +336,11 @@ async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<S
         if last.is_none_or(|last| next > last.index) {
             break;
         }
+        // After the loss of a WAL, LMDB can have entries that were truncated before the state was flushed.
+        let at_applied = reader.try_get_log_entries(next.saturating_sub(1)..next).await?;
+        if at_applied.iter().any(|entry| Some(entry.log_id) != applied) {
+            break;
+        }
         let entries = reader.limited_get_log_entries(next, u64::MAX).await?;
         if entries.is_empty() {
             return Err(invalid(format!(

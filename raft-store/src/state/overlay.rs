@@ -52,6 +52,11 @@ impl Overlay {
         (self.last, records)
     }
 
+    /// The number of the last batch whose flush has started.
+    pub fn last(&self) -> u64 {
+        self.last
+    }
+
     /// The number of flushes in flight.
     pub fn flushing(&self) -> usize {
         self.flushing.len()

@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
+use std::time::{Duration, Instant};
 
 use throng_planted::injected_bug;
 
@@ -14,11 +15,15 @@ use super::record::ALIGNMENT;
 /// The preallocation step. Only writes that extend the file have the slower fsync.
 const GROWTH: usize = 1024 * 1024;
 
+/// The time between two trims of a file. They remove what a burst of writes has left behind, with any text that was deleted since.
+const TRIM_INTERVAL: Duration = Duration::from_secs(600);
+
 #[derive(Debug)]
 pub(super) struct WalFile {
     file: File,
     length: usize,
     is_direct: bool,
+    trimmed_at: Instant,
     /// Scratch space from which an aligned slice is taken for direct IO.
     buffer: Vec<u8>,
 }
@@ -28,21 +33,40 @@ impl WalFile {
         Ok(Self {
             length: file.metadata()?.len() as usize,
             is_direct: set_direct(&file, true).is_ok(),
+            trimmed_at: Instant::now(),
             file,
             buffer: Vec::new(),
         })
     }
 
-    /// Writes bytes, which are durable when this returns.
-    pub fn write(&mut self, bytes: &[u8], offset: usize) -> io::Result<()> {
-        let mut end = offset + bytes.len();
+    pub fn trim_if_due(&mut self, keep: usize) {
+        if self.trimmed_at.elapsed() >= TRIM_INTERVAL {
+            self.trim(keep);
+        }
+    }
+
+    /// Cuts the file, none of whose records may be needed, to about `keep` bytes. It never becomes empty, which would mean that it is lost.
+    pub fn trim(&mut self, keep: usize) {
+        let keep = keep.max(1).next_multiple_of(ALIGNMENT);
+        self.trimmed_at = Instant::now();
+        if keep < self.length {
+            match self.file.set_len(keep as u64) {
+                Ok(()) => self.length = keep,
+                Err(error) => tracing::warn!(%error, "cannot trim a file of the WAL"),
+            }
+        }
+    }
+
+    /// Writes the bytes that `fill` puts into a buffer of their size. They are durable when this returns.
+    pub fn write(&mut self, offset: usize, bytes: usize, fill: &dyn Fn(&mut [u8])) -> io::Result<()> {
+        let mut end = offset + bytes;
         if end > self.length {
             end = end.next_multiple_of(GROWTH);
             self.length = end;
         }
         let padded = aligned(&mut self.buffer, end - offset);
-        let (front, rest) = padded.split_at_mut(bytes.len());
-        front.copy_from_slice(bytes);
+        let (front, rest) = padded.split_at_mut(bytes);
+        fill(front);
         rest.fill(0);
         match self.file.write_all_at(padded, offset as u64) {
             // `EINVAL`: the file system needs a larger alignment, or a short write has ended inside a block.
@@ -92,7 +116,8 @@ mod tests {
         let mut file = WalFile::new(named.reopen().unwrap()).unwrap();
         let was_direct = file.is_direct;
         for (bytes, offset) in writes {
-            file.write(bytes, *offset).unwrap();
+            file.write(*offset, bytes.len(), &|out| out.copy_from_slice(bytes))
+                .unwrap();
         }
         (std::fs::read(named.path()).unwrap(), file.is_direct == was_direct)
     }

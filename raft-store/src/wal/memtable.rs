@@ -1,17 +1,20 @@
 //! The memtable: changes that are durable in the WAL and not yet checkpointed, indexed for reads.
 //!
 //! New changes go to the active layer while the immutable layer is written to LMDB. A key has one version per WAL record that changed
-//! it (MVCC), so a view keeps reading at the LSN at which it was opened.
+//! it (MVCC), so a view keeps reading at the LSN at which it was opened. The log entries of a layer can be retained after its other
+//! changes are in LMDB.
 
 use std::collections::BTreeMap;
 use std::mem;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard};
 use smallvec::SmallVec;
 
+use super::WalPosition;
 use crate::store::Table;
 use crate::store::keys::MapKey;
 use crate::store::merged::{Item, MergeIter};
@@ -28,11 +31,14 @@ type Changes = BTreeMap<MapKey, Versions>;
 #[derive(Debug, Default)]
 pub(crate) struct Layer {
     tables: RwLock<[Changes; 3]>,
+    /// The LSN of its last record.
+    lsn: AtomicU64,
 }
 
 impl Layer {
     fn add(&self, lsn: u64, changes: impl Iterator<Item = Change>) {
         let mut tables = self.tables.write();
+        self.lsn.store(lsn, Ordering::Relaxed);
         for (table, key, value) in changes {
             let versions = tables[table as usize]
                 .entry(MapKey::from_slice(&key))
@@ -48,19 +54,23 @@ impl Layer {
         self.tables.read().iter().all(BTreeMap::is_empty)
     }
 
-    /// Visits each table with the newest versions of its keys, in key order.
-    pub fn each_table<E>(
+    pub fn lsn(&self) -> u64 {
+        self.lsn.load(Ordering::Relaxed)
+    }
+
+    /// Visits the newest versions of a table's keys in key order, without the log entries that `position` supersedes.
+    pub fn visit<R>(
         &self,
-        mut visit: impl FnMut(Table, &mut dyn Iterator<Item = Item<'_>>) -> Result<(), E>,
-    ) -> Result<(), E> {
+        table: Table,
+        position: &WalPosition,
+        visit: &mut dyn FnMut(&mut dyn Iterator<Item = Item<'_>>) -> R,
+    ) -> R {
         let tables = self.tables.read();
-        for table in [Table::Log, Table::Meta, Table::State] {
-            let records = tables[table as usize].iter();
-            let mut newest =
-                records.filter_map(|(key, versions)| Some((&key[..], versions.last()?.1.as_ref())));
-            visit(table, &mut newest)?;
-        }
-        Ok(())
+        let position = Some(position).filter(|_| table == Table::Log);
+        let records = tables[table as usize].iter();
+        visit(&mut records.filter_map(|(key, versions)| {
+            Some((&key[..], version(key, versions, u64::MAX, position)?.as_ref()))
+        }))
     }
 }
 
@@ -69,6 +79,8 @@ struct Layers {
     active: Arc<Layer>,
     /// The layer being checkpointed.
     immutable: Option<Arc<Layer>>,
+    /// The checkpointed layers whose log entries are not in LMDB, oldest first.
+    retained: Arc<Vec<Arc<Layer>>>,
     /// The newest LSN in the layers.
     lsn: u64,
 }
@@ -87,7 +99,7 @@ impl Memtable {
         self.layers.write().lsn = lsn;
     }
 
-    /// Freezes the active layer and returns it. It stays readable until [`Self::drop_immutable`].
+    /// Freezes the active layer and returns it. It stays readable until [`Self::release`].
     pub fn rotate(&self) -> Arc<Layer> {
         let mut layers = self.layers.write();
         let immutable = mem::take(&mut layers.active);
@@ -95,9 +107,19 @@ impl Memtable {
         immutable
     }
 
-    /// Drops the immutable layer once it is checkpointed.
-    pub fn drop_immutable(&self) {
-        self.layers.write().immutable = None;
+    /// The layers whose log entries are retained, oldest first.
+    pub fn retained(&self) -> Arc<Vec<Arc<Layer>>> {
+        Arc::clone(&self.layers.read().retained)
+    }
+
+    /// Drops the immutable layer once it is checkpointed, and retains only the log entries after an LSN.
+    pub fn release(&self, lsn: u64) {
+        let mut layers = self.layers.write();
+        let released = (Arc::clone(&layers.retained), layers.immutable.take());
+        let all = released.0.iter().chain(&released.1);
+        layers.retained = Arc::new(all.filter(|layer| layer.lsn() > lsn).cloned().collect());
+        // The layers are freed after the lock is released.
+        drop(layers);
     }
 
     /// Opens a view atomically with an LMDB read transaction (`begin`), so that no layer is dropped in between.
@@ -108,6 +130,7 @@ impl Memtable {
         let filled = all.into_iter().flatten().filter(|layer| !layer.is_empty());
         let view = View {
             layers: filled.cloned().collect(),
+            retained: Arc::clone(&layers.retained),
             lsn: layers.lsn,
         };
         (view, txn)
@@ -119,20 +142,32 @@ impl Memtable {
 pub(crate) struct View {
     /// Newest first, without empty layers.
     layers: SmallVec<[Arc<Layer>; 2]>,
+    retained: Arc<Vec<Arc<Layer>>>,
     lsn: u64,
 }
 
+// `position` is for reads of the log table, and must be that of the LMDB transaction which the view is merged with.
 impl View {
-    /// Whether everything is checkpointed.
-    pub fn is_empty(&self) -> bool {
-        self.layers.is_empty()
+    /// Whether all changes of a table are checkpointed.
+    pub fn is_empty(&self, table: Table) -> bool {
+        self.layers(table).next().is_none()
+    }
+
+    /// Newest first.
+    fn layers(&self, table: Table) -> impl Iterator<Item = &Arc<Layer>> {
+        let retained = if table == Table::Log {
+            &self.retained[..]
+        } else {
+            &[]
+        };
+        self.layers.iter().chain(retained.iter().rev())
     }
 
     /// The value of a key: `Some(None)` if it was deleted, `None` if it has to be read from LMDB.
-    pub fn get(&self, table: Table, key: &[u8]) -> Option<Option<Bytes>> {
-        self.layers.iter().find_map(|layer| {
+    pub fn get(&self, table: Table, key: &[u8], position: Option<&WalPosition>) -> Option<Option<Bytes>> {
+        self.layers(table).find_map(|layer| {
             let tables = layer.tables.read();
-            version(tables[table as usize].get(key)?, self.lsn).cloned()
+            version(key, tables[table as usize].get(key)?, self.lsn, position).cloned()
         })
     }
 
@@ -142,23 +177,31 @@ impl View {
         table: Table,
         range: (&[u8], &[u8]),
         reverse: bool,
+        position: Option<&WalPosition>,
         read: impl FnOnce(&mut dyn Iterator<Item = Item<'_>>) -> R,
     ) -> R {
         let bounds = (Bound::Included(range.0), Bound::Excluded(range.1));
         let tables: SmallVec<[RwLockReadGuard<'_, [Changes; 3]>; 2]> =
-            self.layers.iter().map(|layer| layer.tables.read()).collect();
+            self.layers(table).map(|layer| layer.tables.read()).collect();
         let ranges = tables.iter().map(|tables| {
             let range = tables[table as usize].range::<[u8], _>(bounds);
-            range.filter_map(|(key, versions)| Some((&key[..], version(versions, self.lsn)?.as_ref())))
+            range.filter_map(|(key, versions)| {
+                Some((&key[..], version(key, versions, self.lsn, position)?.as_ref()))
+            })
         });
         read(&mut MergeIter::new(ranges, reverse))
     }
 }
 
-/// The value of a key as of an LSN.
-fn version(versions: &Versions, lsn: u64) -> Option<&Option<Bytes>> {
-    let mut newest_first = versions.iter().rev();
-    newest_first
-        .find(|(other, _)| *other <= lsn)
-        .map(|(_, value)| value)
+/// The value of a key as of an LSN, unless `position` supersedes it.
+fn version<'a>(
+    key: &[u8],
+    versions: &'a Versions,
+    lsn: u64,
+    position: Option<&WalPosition>,
+) -> Option<&'a Option<Bytes>> {
+    let (lsn, value) = versions.iter().rev().find(|(other, _)| *other <= lsn)?;
+    position
+        .is_none_or(|position| !position.supersedes(key, *lsn))
+        .then_some(value)
 }

@@ -8,7 +8,7 @@
 //! | 8 | log sequence number (LSN) |
 //! | … | the changes: kind and table, then each key and value with a length prefix |
 
-use bytes::{Buf as _, Bytes};
+use bytes::{Buf as _, BufMut as _, Bytes};
 
 use crate::store::{Op, Table};
 
@@ -39,30 +39,38 @@ pub struct WalRecord {
     pub end: usize,
 }
 
-/// Encodes a record into an empty buffer.
-pub fn write(out: &mut Vec<u8>, salt: &Salt, lsn: u64, ops: &[&Op]) {
-    out.extend_from_slice(salt);
-    out.extend_from_slice(&[0; 8]);
-    out.extend_from_slice(&lsn.to_be_bytes());
-    for op in ops {
-        match op {
-            Op::Put { table, key, value } => change(out, PUT, *table, [key, value]),
-            Op::Delete { table, key } => change(out, DELETE, *table, [key]),
-            Op::DeleteRange { table, from, to } => change(out, DELETE_RANGE, *table, [from, to]),
-        }
-    }
-    let bytes = length(out.len() - HEADER);
-    out[SALT + 4..SALT + 8].copy_from_slice(&bytes);
-    let crc = crc32fast::hash(&out[SALT + 4..]);
-    out[SALT..SALT + 4].copy_from_slice(&crc.to_be_bytes());
-    out.resize(out.len().next_multiple_of(ALIGNMENT), 0);
+/// The size of a record with its padding.
+pub fn size(ops: &[&Op]) -> usize {
+    let parts = |op: &Op| if matches!(op, Op::Delete { .. }) { 1 } else { 2 };
+    let changes: usize = ops.iter().map(|op| 1 + 4 * parts(op) + op.bytes()).sum();
+    (HEADER + changes).next_multiple_of(ALIGNMENT)
 }
 
-fn change<const N: usize>(out: &mut Vec<u8>, kind: u8, table: Table, parts: [&Bytes; N]) {
-    out.push(kind << 2 | table as u8);
+/// Encodes a record into a buffer of its [`size`].
+pub fn write(out: &mut [u8], salt: &Salt, lsn: u64, ops: &[&Op]) {
+    let mut rest = &mut out[HEADER..];
+    for op in ops {
+        match op {
+            Op::Put { table, key, value } => change(&mut rest, PUT, *table, [key, value]),
+            Op::Delete { table, key } => change(&mut rest, DELETE, *table, [key]),
+            Op::DeleteRange { table, from, to } => change(&mut rest, DELETE_RANGE, *table, [from, to]),
+        }
+    }
+    rest.fill(0);
+    let padding = rest.len();
+    let end = out.len() - padding;
+    out[..SALT].copy_from_slice(salt);
+    out[SALT + 4..SALT + 8].copy_from_slice(&length(end - HEADER));
+    out[SALT + 8..HEADER].copy_from_slice(&lsn.to_be_bytes());
+    let crc = crc32fast::hash(&out[SALT + 4..end]);
+    out[SALT..SALT + 4].copy_from_slice(&crc.to_be_bytes());
+}
+
+fn change<const N: usize>(out: &mut &mut [u8], kind: u8, table: Table, parts: [&Bytes; N]) {
+    out.put_u8(kind << 2 | table as u8);
     for part in parts {
-        out.extend_from_slice(&length(part.len()));
-        out.extend_from_slice(part);
+        out.put_slice(&length(part.len()));
+        out.put_slice(part);
     }
 }
 
@@ -150,8 +158,10 @@ mod tests {
     const OWN: Salt = [7; 16];
 
     fn written(lsn: u64) -> Vec<u8> {
-        let (mut bytes, ops) = (Vec::new(), ops());
-        write(&mut bytes, &OWN, lsn, &ops.iter().collect::<Vec<_>>());
+        let ops = ops();
+        let ops = Vec::from_iter(&ops);
+        let mut bytes = vec![9; size(&ops)];
+        write(&mut bytes, &OWN, lsn, &ops);
         bytes
     }
 

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
+use throng_raft_store::store::{Limit, Table};
 use throng_raft_store::types::{Vote, log_id};
 use throng_raft_store::{
     FailureKind, NodeStore, Notice, Observer, SimDisk, StateReader, Store, UNFLUSHED_BYTES_MAX,
@@ -131,6 +132,31 @@ async fn apply_gets_backpressure_from_a_stalled_disk_even_with_small_flushes() {
     }
     assert!(bytes > UNFLUSHED_BYTES_MAX / 2, "it waits after {bytes} bytes");
     held.release();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flush_waits_while_its_buffer_grows_but_no_longer_than_twenty_seconds() {
+    let store = SimDisk::new(1).store();
+    let mut shard = shard_in_memory(&store).await;
+    let stored = || {
+        store
+            .scan(Table::State, &[0], &[0xff], Limit::records(100))
+            .unwrap()
+            .len()
+    };
+    let mut counts = Vec::new();
+    for second in 1..=26 {
+        if second <= 22 {
+            let entries = (2 * second - 1..=2 * second)
+                .map(|index| normal(1, index, put_app(&format!("app{index}"), 5_000)));
+            for entry in entries {
+                apply(&mut shard.state_machine, vec![entry]).await.unwrap();
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(1_010)).await;
+        counts.push(stored());
+    }
+    assert_eq!((counts[18], counts[21], counts[25]), (0, 40, 44), "{counts:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,15 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _, RaftStateMachine as _};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use throng_protocol::model::ClusterVersion;
 use throng_raft_store::store::{DeferredBatch, Limit, flush, submit_and_wait};
+use throng_raft_store::types::Vote;
 use throng_raft_store::{
-    Batch, FailureKind, HeedStore, OpenError, ReadOnlyStore, Store, StoreFailure, Table, record,
+    Batch, FailureKind, HeedStore, OpenError, ReadOnlyStore, Store, StoreFailure, Table, record, verify,
+    verify_without_wal,
 };
 
-use crate::support::MAP;
+use crate::support::{MAP, append, apply, normal, put_app, shard};
 
 const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
 
@@ -123,6 +126,107 @@ async fn writes_that_are_only_in_the_wal_survive_a_kill() {
         missing += usize::from(records(&HeedStore::open(&without, MAP).unwrap()) != expected);
     }
     assert!(missing > 10, "only {missing} kills left writes in the WAL alone");
+}
+
+/// Opens a store of this format, which is told to retain log entries in WAL files of this size.
+async fn open_retaining(dir: &Path, format: ClusterVersion, file_bytes: usize) -> HeedStore {
+    let (store, mut raised) = (open(dir).await, Batch::new());
+    raised.require_level(format);
+    submit_and_wait(&store, raised).await.unwrap();
+    store.force_retention(file_bytes);
+    store
+}
+
+/// Writes a late change of the log, and waits for its checkpoint.
+async fn write_late(store: &HeedStore, change: impl FnOnce(&mut Batch)) {
+    let mut batch = Batch::new();
+    change(&mut batch);
+    store.submit_late(DeferredBatch::new(0, || batch), Box::new(|_| {}));
+    flush(store).await.unwrap();
+}
+
+#[tokio::test]
+async fn retained_log_entries_survive_a_kill_and_purged_ones_stay_purged() {
+    let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let (dir, mut expected) = (folder.path(), Records::new());
+    for life in 0..30 {
+        let place = format!("seed {}, life {life}", seed());
+        let store = open_retaining(dir, ClusterVersion::V5, 48 * 1024).await;
+        for _ in 0..random.random_range(0..16) {
+            assert!(records(&store) == expected, "{place}");
+            let batches = random.random_range(0..8);
+            write(&store, &mut random, batches, &mut expected).await;
+            let from = random.random_range(0..300);
+            let [from, to] = [from, from + 40].map(|key| Bytes::from(format!("{key:03}")));
+            if random.random_ratio(1, 10) {
+                let value = record::seal(&from, b"late");
+                expected.insert((Table::Log, from.clone()), value.clone());
+                write_late(&store, |batch| batch.put(Table::Log, from, value)).await;
+            } else {
+                expected.retain(|(table, key), _| *table != Table::Log || !(&from..&to).contains(&key));
+                write_late(&store, |batch| batch.delete_range(Table::Log, from, to)).await;
+            }
+        }
+        write(&store, &mut random, 2, &mut expected).await;
+        match random.random_ratio(3, 4) {
+            true => kill(store),
+            false => drop(store),
+        }
+        assert!(records(&ReadOnlyStore::open(dir).unwrap()) == expected, "{place}");
+    }
+}
+
+#[tokio::test]
+async fn from_format_5_on_only_the_log_entries_that_outlive_a_wal_file_reach_lmdb() {
+    for format in [ClusterVersion::V4, ClusterVersion::V5] {
+        let folder = tempfile::tempdir().unwrap();
+        let store = open_retaining(folder.path(), format, 32 * 1024).await;
+        let is_in_lmdb = |text: &str| {
+            let file = fs::read(folder.path().join("data/data.mdb")).unwrap();
+            file.windows(text.len()).any(|part| part == text.as_bytes())
+        };
+        let key = |index: u64| Bytes::from(format!("{index:03}"));
+        for index in 0..50 {
+            let text = if index == 0 { "long-lived" } else { "short-lived" };
+            let mut batch = Batch::new();
+            batch.put(Table::Log, key(index), record::seal(&key(index), text.as_bytes()));
+            submit_and_wait(&store, batch).await.unwrap();
+            write_late(&store, |batch| batch.delete_range(Table::Log, key(1), key(index))).await;
+        }
+        assert!(is_in_lmdb("long-lived"));
+        assert_eq!(is_in_lmdb("short-lived"), format == ClusterVersion::V4);
+        kill(store);
+        fs::write(folder.path().join(FILES[2]), [0]).unwrap();
+        for name in &FILES[..2] {
+            fs::write(folder.path().join(name), [0]).unwrap();
+        }
+        // Without `journal-last`, only the checkpoint position reveals the loss of retained entries.
+        let is_refused = HeedStore::open_checked(folder.path(), MAP).is_err();
+        assert_eq!(is_refused, format == ClusterVersion::V5);
+    }
+}
+
+#[tokio::test]
+async fn a_store_that_has_lost_its_retained_entries_can_be_recovered() {
+    let (folder, spool) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store: Arc<dyn Store> = Arc::new(open_retaining(folder.path(), ClusterVersion::V5, 1 << 20).await);
+    let mut replica = shard(&store, spool.path()).await;
+    let entries = vec![normal(1, 1, put_app("app", 100))];
+    replica.log.save_vote(&Vote::new(1, 1)).await.unwrap();
+    append(&mut replica.log, entries.clone()).await.unwrap();
+    apply(&mut replica.state_machine, entries).await.unwrap();
+    let mut builder = replica.state_machine.get_snapshot_builder().await;
+    builder.build_snapshot().await.unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    fs::create_dir(copy.path().join("data")).unwrap();
+    let failure = StoreFailure::new(FailureKind::Damaged, "killed by a test");
+    store.read(&mut |_| Err(failure.clone())).unwrap_err();
+    for name in ["FORMAT", "data/data.mdb"] {
+        fs::copy(folder.path().join(name), copy.path().join(name)).unwrap();
+    }
+    assert!(verify(copy.path()).is_err());
+    let ends = verify_without_wal(copy.path()).unwrap().holding.ends;
+    assert!(ends.into_values().eq([1]));
 }
 
 #[tokio::test]
@@ -420,24 +524,28 @@ async fn a_backup_finishes_under_continuous_writes() {
     writer.abort();
 }
 
-/// Adds a put for each key, in ascending order. Each record takes 50 bytes, including LMDB's 10 bytes of overhead.
-fn put_run(batch: &mut Batch, keys: std::ops::Range<u64>) {
-    for key in keys.map(u64::to_be_bytes) {
-        batch.put(
-            Table::State,
-            Bytes::copy_from_slice(&key),
-            record::seal(&key, &[7; 27]),
+/// Adds a put for each number, in ascending order. Each record takes 50 bytes, including LMDB's 10 bytes of overhead.
+fn put_run(batch: &mut Batch, numbers: std::ops::Range<u64>, is_series: bool) {
+    for number in numbers.map(u64::to_be_bytes) {
+        let key = Bytes::from(
+            if is_series {
+                [[1; 8], number]
+            } else {
+                [number, [1; 8]]
+            }
+            .concat(),
         );
+        batch.put(Table::State, key.clone(), record::seal(&key, &[7; 19]));
     }
 }
 
 #[tokio::test]
 async fn applied_state_and_large_batches_fill_pages_in_the_middle_of_the_tree() {
-    for is_late in [true, false] {
+    for (is_late, is_series) in [(true, true), (true, false), (false, true), (false, false)] {
         let dir = tempfile::tempdir().unwrap();
-        for keys in [u64::MAX - 1..u64::MAX, 0..40_000] {
+        for keys in [0..1, u64::MAX - 3..u64::MAX, 1..40_000] {
             let (store, mut batch) = (open(dir.path()).await, Batch::new());
-            put_run(&mut batch, keys);
+            put_run(&mut batch, keys, is_series);
             match is_late {
                 true => store.submit_late(DeferredBatch::new(0, || batch), Box::new(|_| {})),
                 false => submit_and_wait(&store, batch).await.unwrap(),
@@ -446,8 +554,12 @@ async fn applied_state_and_large_batches_fill_pages_in_the_middle_of_the_tree() 
         }
         let bytes = fs::metadata(dir.path().join("data/data.mdb")).unwrap().len();
         assert!(
-            (2_000_000..2_600_000).contains(&bytes),
-            "late: {is_late}, {bytes} bytes"
+            (2_000_000..if is_series { 2_150_000 } else { 2_600_000 }).contains(&bytes),
+            "late: {is_late}, series: {is_series}, {bytes} bytes"
         );
+        let all = open(dir.path())
+            .await
+            .scan(Table::State, &[0], &[u8::MAX; 17], Limit::records(usize::MAX));
+        assert_eq!(all.unwrap().len(), 40_003);
     }
 }

@@ -52,6 +52,9 @@ const IN_FLIGHT: usize = 4;
 /// The memory map size: far more than a run fills.
 const MAP_BYTES: usize = 1 << 30;
 
+/// From format 5 on, log entries stay in WAL files of this size, which a run reuses many times.
+const WAL_FILE_BYTES: usize = 64 * 1024;
+
 /// The node id in all votes.
 const NODE: u64 = 1;
 
@@ -65,7 +68,9 @@ impl Observer for NoObserver {
 
 /// Opens a node's store, and also returns its raw records and files.
 pub(crate) fn open(dir: &Path, map_bytes: usize) -> Result<(NodeStore, Arc<dyn Store>)> {
-    let store: Arc<dyn Store> = Arc::new(HeedStore::open(dir, map_bytes)?);
+    let store = HeedStore::open(dir, map_bytes)?;
+    store.force_retention(WAL_FILE_BYTES);
+    let store: Arc<dyn Store> = Arc::new(store);
     Ok((
         NodeStore::from_store(Arc::clone(&store), &dir.join("spool"))?,
         store,

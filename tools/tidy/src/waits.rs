@@ -157,6 +157,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests how long a batch waits for further proposals; the clock is paused",
     ),
     (
+        "raft-store/tests/storage/apply.rs",
+        "the clock is paused, and the time of a flush is the subject",
+    ),
+    (
         "raft-store/tests/storage/raft.rs",
         "retries before a deadline during elections, and crashes replicas at random times",
     ),

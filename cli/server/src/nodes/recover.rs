@@ -277,7 +277,7 @@ fn merge_sources(args: &RecoverArgs, backup: &Path) -> Result<Option<TempDir>, F
         intact_store(dir)?;
         if let Some(missing) = missing_wal(dir) {
             args.print(format!(
-                "{} has lost the writes of its last second, because {missing}",
+                "{} has lost the writes of its last seconds, because {missing}",
                 dir.display()
             ));
         }
@@ -460,7 +460,7 @@ fn report_remaining_data(
     }
     if let Some(missing) = missing_wal(source_dir) {
         args.print(format!(
-            "the writes of the last second are lost, because {missing}"
+            "the writes of the last seconds are lost, because {missing}"
         ));
     }
     clock.map_or(Ok((remaining, gaps)), |error| Err(clock_failure(error)))

@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The remedy for lost WAL files on the only core node.
 const NO_WAL_HINT: &str = "put the files `journal-*` back; if they are lost, `throng ctl recover` on this node continues without the \
-                           writes of the last second";
+                           writes of the last seconds";
 
 /// The same for a node with peers, which has no map while its store is closed.
 const NO_WAL_OR_PEERS_HINT: &str = "put the files `journal-*` back. If they are lost, `throng ctl status` names the recovery that fits; \

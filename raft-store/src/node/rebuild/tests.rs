@@ -99,3 +99,29 @@ async fn a_recovery_removes_sealed_entries_of_deleted_logs_and_dropped_shards() 
     assert!(!has_entry());
     assert_eq!(segments.list(UNMAPPED), BTreeMap::new());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_applies_only_a_log_that_continues_the_state() {
+    for (state_term, expected) in [(1, log_id(1, 3)), (2, log_id(2, 1))] {
+        let store = NodeStore::in_memory(SimDisk::new(1).store());
+        let entry = |term, index| crate::raft::types::Entry {
+            log_id: log_id(term, index),
+            payload: EntryPayload::Blank,
+        };
+        let mut shard = store
+            .shard(META_SHARD, Plane::Meta, Arc::new(NoObserver))
+            .await
+            .unwrap();
+        let log = (1..=3).map(|index| entry(1, index));
+        shard
+            .log
+            .append(log, openraft::storage::IOFlushed::noop())
+            .await
+            .unwrap();
+        let applied = stream::iter([Ok((entry(state_term, 1), None))]);
+        shard.state_machine.apply(applied).await.unwrap();
+        drop(shard);
+        let end = apply_log(&store, META_SHARD, Plane::Meta).await.unwrap();
+        assert_eq!(end.applied.log_id, Some(expected));
+    }
+}

@@ -4,8 +4,8 @@
 //! level. Here keys with a common prefix form a *run*, a sorted vector whose last element is compared first, and the tree holds only
 //! the runs. Keys and values are copied into an arena, so records need no allocation of their own.
 //!
-//! An insert in the middle of a run, such as for one sender among many, shifts the later slots. The flush threshold of a batch bounds
-//! that cost.
+//! An insert in the middle of a run, such as for one sender among many, shifts the later slots. A run has at most 256 senders, and the
+//! flush threshold of a batch bounds its length.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,8 +14,9 @@ use smallvec::SmallVec;
 
 use crate::store::merged::Item;
 
-/// The length of the prefix that the keys of a run share. For the records of messages, that is the table tag and the channel.
-const RUN_PREFIX: usize = 9;
+/// The length of the prefix that the keys of a run share. For the records of messages, that is the table tag, the channel, and all
+/// but the last byte of the seq or the sender.
+const RUN_PREFIX: usize = 16;
 
 /// The size of an arena chunk, unless one record needs more: enough for some tens of messages. The rest of a chunk stays empty if the
 /// next record does not fit. Apart from the last chunk, that at most doubles the size of the arena.
@@ -50,8 +51,12 @@ impl Records {
     /// Records with `from <= key < to`; the range must not be inverted.
     pub fn range<'a>(&'a self, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = Item<'a, [u8]>> {
         let runs = self.runs.range(run_of(from)..=run_of(to));
-        let slots = runs.flat_map(move |(_, run)| {
-            let index = |key| self.chunks.search(run, key).unwrap_or_else(|index| index);
+        let slots = runs.flat_map(move |(id, run)| {
+            let index = |key| match run_of(key).cmp(id) {
+                Ordering::Less => 0,
+                Ordering::Equal => self.chunks.search(run, key).unwrap_or_else(|index| index),
+                Ordering::Greater => run.len(),
+            };
             &run[index(from)..index(to)]
         });
         slots.map(|slot| self.chunks.item(*slot))
@@ -75,9 +80,22 @@ fn run_of(key: &[u8]) -> u128 {
     u128::from_be_bytes(number)
 }
 
+/// The bytes of a key after its run's prefix, padded with zeros. Suffixes preserve the order of the keys of a run.
+type Suffix = [u32; 3];
+
+fn suffix_of(key: &[u8]) -> Suffix {
+    let mut bytes = [0; size_of::<Suffix>()];
+    let rest = key.iter().skip(RUN_PREFIX);
+    bytes.iter_mut().zip(rest).for_each(|(to, from)| *to = *from);
+    let (words, _) = bytes.as_chunks();
+    [0, 1, 2].map(|index| u32::from_be_bytes(words[index]))
+}
+
 /// The location of a key in the arena. Its value follows it directly.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
+    /// With the length, it decides the comparisons of short keys, which saves a cache miss in the arena.
+    suffix: Suffix,
     chunk: u32,
     offset: u32,
     value_bytes: u32,
@@ -105,6 +123,7 @@ impl Chunks {
         let last = self.0.len() - 1;
         let chunk = &mut self.0[last];
         let slot = Slot {
+            suffix: suffix_of(key),
             chunk: to_u32(last),
             offset: to_u32(chunk.len()),
             value_bytes: to_u32(value.len()),
@@ -132,9 +151,17 @@ impl Chunks {
         (key, slot.has_value.then(|| &rest[..slot.value_bytes as usize]))
     }
 
-    /// The index of a key in a run, or its insertion point. The last slot is compared first, because most inserts append.
+    /// The index of a key in its run, or its insertion point. The last slot is compared first, because most inserts append.
     fn search(&self, run: &[Slot], key: &[u8]) -> Result<usize, usize> {
-        let compare = |slot: &Slot| self.item(*slot).0.cmp(key);
+        let suffix = suffix_of(key);
+        let compare = |slot: &Slot| {
+            let length = usize::from(slot.key_bytes);
+            let by_rest = || match length.min(key.len()) <= RUN_PREFIX + size_of::<Suffix>() {
+                true => length.cmp(&key.len()),
+                false => self.item(*slot).0.cmp(key),
+            };
+            slot.suffix.cmp(&suffix).then_with(by_rest)
+        };
         match run.last().map(compare) {
             None | Some(Ordering::Less) => Err(run.len()),
             Some(Ordering::Equal) => Ok(run.len() - 1),
@@ -151,9 +178,14 @@ mod tests {
 
     use super::*;
 
-    /// Keys that are shorter and longer than the prefix of a run, and often differ in trailing zeros alone.
+    /// Keys that are shorter and longer than the prefix of a run and its suffix, and often differ in trailing zeros alone.
     fn key(random: &mut StdRng) -> Vec<u8> {
-        let mut key = vec![random.random_range(0..2); *[0, RUN_PREFIX - 1].choose(random).unwrap()];
+        let mut key = vec![
+            random.random_range(0..2);
+            *[0, RUN_PREFIX - 1, RUN_PREFIX + size_of::<Suffix>() - 2]
+                .choose(random)
+                .unwrap()
+        ];
         for _ in 0..random.random_range(0..5) {
             key.push(*[0, 1, 255].choose(random).unwrap());
         }
