@@ -102,7 +102,8 @@ fn split(folded: &str) -> String {
     // Whether the last term is standalone, and whether more than spaces have followed it.
     let mut was_single = false;
     let mut has_break = false;
-    for character in folded.chars() {
+    let mut characters = folded.chars();
+    while let Some(character) = characters.next() {
         if character.is_ascii() || !is_mark(character) {
             let is_single = is_standalone(character);
             let is_letter = !is_single && character.is_alphanumeric();
@@ -127,6 +128,14 @@ fn split(folded: &str) -> String {
         length += 1;
         if length <= TERM_CHARS_MAX {
             terms.push(character);
+        }
+        if is_word {
+            // The fast path: ASCII letters and digits only continue the word.
+            let rest = characters.as_str();
+            let (letters, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_alphanumeric).count());
+            terms.push_str(&letters[..letters.len().min(TERM_CHARS_MAX.saturating_sub(length))]);
+            length += letters.len();
+            characters = rest.chars();
         }
     }
     terms

@@ -23,6 +23,10 @@ use crate::shard::{ShardContext, while_leading};
 /// How long changes are collected, so that they share a write.
 const COALESCE: Duration = Duration::from_millis(200);
 
+/// The same after a write of [`BUSY_ENTRIES`]. A write costs a page or two for each of its channels, however few messages that has.
+const BUSY_COALESCE: Duration = Duration::from_millis(700);
+const BUSY_ENTRIES: usize = 512;
+
 /// The entries per read of the store, which blocks the shard's `apply`.
 const READ_ENTRIES: u64 = 64;
 
@@ -30,7 +34,7 @@ const READ_ENTRIES: u64 = 64;
 const BATCH_CHANNELS: usize = 128;
 
 /// The entries after which a batch ends. A trim counts as one read.
-const BATCH_ENTRIES: usize = 2_048;
+const BATCH_ENTRIES: usize = 8_192;
 
 /// The size of the messages after which a batch ends.
 const BATCH_BYTES: usize = 2 * 1024 * 1024;
@@ -110,6 +114,8 @@ struct IndexProgress {
     /// Channels that have just changed.
     fresh: BTreeSet<ChannelNumber>,
     fresh_since: Option<Instant>,
+    /// The entries that were indexed since `fresh` was last filled.
+    recent_entries: usize,
     /// Channels that need further updates, with their pending entries. They are served round-robin.
     backlog: BTreeMap<ChannelNumber, u64>,
     backlog_since: Option<Instant>,
@@ -184,7 +190,7 @@ impl Indexer<'_> {
         let check_at = work.check_at.unwrap_or(now);
         state
             .dirty_since
-            .map_or(check_at, |since| check_at.min(since + COALESCE))
+            .map_or(check_at, |since| check_at.min(since + work.coalesce()))
     }
 
     /// While indexing is paused, a round only counts.
@@ -217,7 +223,12 @@ impl Indexer<'_> {
         let is_active = self.exists == Some(true) || !self.searched_apps.apps.is_empty();
         signals.is_active.store(is_active, Ordering::SeqCst);
         let mut state = signals.state.lock();
-        if work.fresh.is_empty() && state.dirty_since.is_some_and(|since| since.elapsed() >= COALESCE) {
+        if work.fresh.is_empty()
+            && state
+                .dirty_since
+                .is_some_and(|since| since.elapsed() >= work.coalesce())
+        {
+            work.recent_entries = 0;
             work.fresh = take(&mut state.dirty);
             work.fresh_since = state.dirty_since.take();
             state.behind_since = state.behind_since.or(work.fresh_since);
@@ -315,6 +326,7 @@ impl Indexer<'_> {
                 Err(_) => BATCH_BYTES_MIN.max(self.batch_bytes / 2),
             };
             written?;
+            self.progress.recent_entries += plans.iter().map(|plan| plan.entries).sum::<usize>();
         }
         for plan in &plans {
             if self.progress.scan.is_none_or(|after| plan.channel <= after) {
@@ -538,6 +550,13 @@ impl Drop for Indexer<'_> {
 }
 
 impl IndexProgress {
+    fn coalesce(&self) -> Duration {
+        match self.recent_entries >= BUSY_ENTRIES {
+            true => BUSY_COALESCE,
+            false => COALESCE,
+        }
+    }
+
     /// Whether a sweep may go on. It leaves half of the backlog to channels that have just changed.
     fn has_capacity(&self) -> bool {
         self.backlog.len() < WAITING_MAX / 2

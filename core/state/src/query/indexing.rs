@@ -4,6 +4,7 @@
 //! which no index has.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::Entry;
@@ -146,9 +147,16 @@ impl IndexPlan {
         let mut seq = watermark.seq.max(prev_seq(oldest));
         let last = log.head.min(Seq(seq.0.saturating_add(limit)));
         let bytes_max = self.bytes + PAGE_BYTES_TARGET;
+        // Few new messages have a change state, so one scan spares a lookup for each of those before the first.
+        let [from, to] = [seq, last].map(|seq| keys::change_state(self.channel, seq.next()));
+        let first_changed = view
+            .scan(&from, &to, 1)?
+            .pop()
+            .map(|(key, _)| keys::last_number(&key).unwrap_or(0));
+        let unchanged = seq.next()..first_changed.map_or(last.next(), Seq);
         while seq < last && self.bytes < bytes_max {
             seq = seq.next();
-            (watermark.seq, watermark.ts) = (seq, self.read_entry(view, seq, oldest)?);
+            (watermark.seq, watermark.ts) = (seq, self.read_entry(view, seq, oldest, &unchanged)?);
             watermark.meta_index = meta_index.max(search_apps.meta_index);
             self.watermark = Some(watermark);
         }
@@ -178,8 +186,14 @@ impl IndexPlan {
         self.watermark = self.watermark.and(clearing);
     }
 
-    /// Returns the entry's timestamp.
-    fn read_entry(&mut self, view: &dyn View, seq: Seq, oldest: Seq) -> Result<Ts, ApplyError> {
+    /// Returns the entry's timestamp. The messages of `unchanged` have no change state.
+    fn read_entry(
+        &mut self,
+        view: &dyn View,
+        seq: Seq,
+        oldest: Seq,
+        unchanged: &Range<Seq>,
+    ) -> Result<Ts, ApplyError> {
         let channel = self.channel;
         let record: EntryRecord = read_present(view, &keys::entry(channel, seq))?;
         let ts = record.ts;
@@ -193,7 +207,10 @@ impl IndexPlan {
             }
             _ => return Ok(ts),
         };
-        let change_state = read::<ChangeStateRecord>(view, &keys::change_state(channel, seq))?;
+        let change_state = match unchanged.contains(&seq) {
+            true => None,
+            false => read::<ChangeStateRecord>(view, &keys::change_state(channel, seq))?,
+        };
         let message = render(view, channel, seq, record, change_state.as_ref())?;
         self.bytes += message.size();
         messages.insert(seq, message);

@@ -111,20 +111,21 @@ pub(super) fn write(
     let mut documents: Vec<(ChannelNumber, Tag, &Document)> = Vec::new();
     let mut stale: Vec<i64> = Vec::new();
     let mut select = db.prepare_cached("SELECT id FROM messages WHERE channel = ? AND seq = ?")?;
+    let mut select_last = db.prepare_cached("SELECT max(seq) FROM messages WHERE channel = ?")?;
+    let mut replace_watermark = db.prepare_cached("REPLACE INTO watermarks VALUES (?, ?)")?;
     for update in &batch.updates {
         let written = update.added.iter().chain(&update.replaced);
         let tag = Tag::of(scopes.get(&update.channel).unwrap_or(&Scope::default()));
         documents.extend(written.clone().map(|document| (update.channel, tag, document)));
-        for seq in written.map(|document| &document.seq).chain(&update.removed) {
+        let last: Option<i64> = select_last.query_row([update.channel.0.cast_signed()], |row| row.get(0))?;
+        let seqs = written.map(|document| &document.seq).chain(&update.removed);
+        for seq in seqs.filter(|seq| Some(seq.0.cast_signed()) <= last) {
             let key = [update.channel.0.cast_signed(), seq.0.cast_signed()];
             stale.extend(select.query_row(key, integer).optional()?);
         }
         let channel = update.channel.0.to_be_bytes();
         match &update.watermark {
-            Some(watermark) => db.execute(
-                "REPLACE INTO watermarks VALUES (?, ?)",
-                params![channel, watermark],
-            )?,
+            Some(watermark) => replace_watermark.execute(params![channel, watermark])?,
             None => db.execute("DELETE FROM watermarks WHERE channel = ?", params![channel])?,
         };
     }
@@ -145,18 +146,27 @@ fn add(
     })?;
     let mut insert_message = db.prepare_cached("INSERT INTO messages VALUES (?, ?, ?, ?, ?)")?;
     let mut extend_span = db.prepare_cached(
-        "INSERT INTO spans VALUES (?1, ?2, ?3, ?3, ?4, ?4, 1)
-         ON CONFLICT DO UPDATE SET last = ?3, newest = min(newest, ?4), oldest = max(oldest, ?4), live = live + 1",
+        "INSERT INTO spans VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?4 - ?3 + 1)
+         ON CONFLICT DO UPDATE SET last = ?4, newest = min(newest, ?5), oldest = max(oldest, ?6), live = live + ?4 - ?3 + 1",
     )?;
     let end = first + documents.len() as i64;
     let mut entries = Vec::new();
-    for (id, (channel, tag, document)) in (first..end).zip(documents) {
+    // The first number, the newest age and the oldest one of the last documents, which belong to one span.
+    let mut run: Option<[i64; 3]> = None;
+    for ((id, (channel, tag, document)), next) in (first..end).zip(documents).zip(1..) {
         let age = age(document.ts);
         let [number, seq, ts] = [channel.0, document.seq.0, document.ts.0].map(u64::cast_signed);
         insert_message.execute([id, number, seq, ts, tag.number()])?;
-        extend_span.execute([tag.number(), part, id, age])?;
         entries.extend(tag.entries(*channel, document, Key { age, document: id }));
-        if entries.len() >= BUFFERED_POSTINGS_MAX || id + 1 == end {
+        let is_full = entries.len() >= BUFFERED_POSTINGS_MAX || id + 1 == end;
+        let [from, newest, oldest] = run.take().unwrap_or([id, age, age]);
+        let (newest, oldest) = (newest.min(age), oldest.max(age));
+        if is_full || documents[next].1.number() != tag.number() {
+            extend_span.execute([tag.number(), part, from, id, newest, oldest])?;
+        } else {
+            run = Some([from, newest, oldest]);
+        }
+        if is_full {
             if parts::append(db, part, [first, id], take(&mut entries), part_bytes)? {
                 part = id + 1;
             }
