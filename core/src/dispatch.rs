@@ -9,6 +9,7 @@ mod allowed_reactions;
 mod apps;
 mod authorization;
 mod bans;
+pub(crate) mod batch;
 pub(crate) mod blocks;
 mod capped;
 mod changes;

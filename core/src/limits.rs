@@ -147,6 +147,16 @@ pub const BURST_MESSAGES_MIN: usize = 16;
 /// sent one of them within [`BURST_WINDOW`].
 pub const BURST_HISTORY: usize = 64;
 
+/// The most messages that share a log entry: about a millisecond of `apply`, which is atomic.
+pub(crate) const ENTRY_MESSAGES_MAX: usize = 256;
+
+/// The pause after which a shard that has committed many batches takes a snapshot. With its flush, that ends before the store would copy
+/// the entries from its WAL.
+pub(crate) const BURST_END_DELAY: Duration = Duration::from_millis(250);
+
+/// The size up to which messages share a log entry.
+pub(crate) const ENTRY_BYTES_MAX: usize = 256 * 1024;
+
 /// Bytes of commands after which a batch is split, to keep the log writes that others wait for short.
 pub const GROUP_COMMIT_BYTES_MAX: usize = 1024 * 1024;
 

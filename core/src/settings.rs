@@ -211,7 +211,7 @@ settings! {
     /// Raft log compaction, sealing of old history, and the size limit and integrity check of the store.
     #[non_exhaustive]
     pub struct StorageSettings {
-        /// Number of log entries of a shard between snapshots.
+        /// Number of log entries of a shard between snapshots. Each further message of a batch counts as half an entry here, and as one in `log_keep`.
         snapshot_every: u64 = ShardTiming::default().snapshot_every => Restart;
         /// Number of log entries kept from before a snapshot, so that a lagging replica can catch up without a snapshot transfer.
         ///

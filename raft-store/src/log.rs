@@ -46,8 +46,8 @@ pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 const TAIL_ENTRIES_MAX: usize = 1_000;
 
 /// A replication read stops after the entry that reaches this size. The limit keeps an append small for the transport, and
-/// bounds the leader's memory for a lagging follower.
-pub const READ_BYTES_MAX: usize = 1024 * 1024;
+/// bounds the leader's memory for a lagging follower. With its last entry, an append also fits into a WAL record.
+pub const READ_BYTES_MAX: usize = 512 * 1024;
 
 /// The memory that a cached entry takes in addition to its payload.
 const ENTRY_OVERHEAD: usize = 96;
@@ -96,7 +96,8 @@ impl Inner {
             self.first = entry.log_id.index;
         }
         self.last = Some(entry.log_id);
-        self.segments.add(entry.log_id.index, stored_bytes(&entry));
+        self.segments
+            .add(entry.log_id.index, stored_bytes(&entry), entry::command(&entry));
         self.tail_bytes += entry::payload_bytes(&entry) + ENTRY_OVERHEAD;
         self.tail.push_back(TailEntry { append, entry });
     }

@@ -404,7 +404,8 @@ impl Peers {
             let payload = request
                 .encode(client.version())
                 .map_err(|_| PeerError::Unsupported(node))?;
-            let mut call = work::send(&client, payload, deadline, None).await?;
+            let batch = request.batch_shard().map(|shard| shard.0);
+            let mut call = work::send(&client, payload, batch, deadline, None).await?;
             Ok(cluster::decode_reply(&call.response().await?, client.version())?)
         };
         let reply = tokio::time::timeout_at(deadline, exchange).await;

@@ -48,26 +48,46 @@ pub(super) fn submit<'a>(
     command: MessageCommand,
     review_deadline: Option<Instant>,
 ) -> Result<Submission<'a>, Refusal> {
-    let needs_review = matches!(peer, PeerId::Edge(_)) && writes::needs_review(ctx, &command);
+    let needs_review = needs_review(ctx, peer, &command);
     let limits = &ctx.cluster.rate_limits;
-    let command = Command::Message(command);
     if let Some((admission, _)) = describe(&command) {
         // A slow commit outlasts its caller, whose retry must then be answered from the applied state.
         if needs_review || limits.applies(&admission) || replica.handle().commits_slowly() {
             let review_deadline = needs_review.then(|| review_deadline.unwrap_or_else(moderation::deadline));
+            let command = Command::Message(command);
             let flow = command.flow();
             let limited = admit_and_commit(ctx, Arc::clone(replica), command, review_deadline);
             return Ok(Submission::Limited(charged_to(flow, false, limited).boxed()));
         }
         limits.count(&admission);
     }
-    replica.encode(&command).map(Submission::Unlimited)
+    replica
+        .encode(&Command::Message(command))
+        .map(Submission::Unlimited)
+}
+
+/// Admits a message to which no limit applies and that needs no review, if `reserve` then finds room for it.
+pub(super) fn try_admit(
+    ctx: &Context,
+    peer: PeerId,
+    command: &MessageCommand,
+    reserve: impl FnOnce() -> bool,
+) -> bool {
+    let limits = &ctx.cluster.rate_limits;
+    let admitted = describe(command).filter(|(admission, _)| {
+        !needs_review(ctx, peer, command) && !limits.applies(admission) && reserve()
+    });
+    admitted.map(|(admission, _)| limits.count(&admission)).is_some()
+}
+
+fn needs_review(ctx: &Context, peer: PeerId, command: &MessageCommand) -> bool {
+    matches!(peer, PeerId::Edge(_)) && writes::needs_review(ctx, command)
 }
 
 /// The demand and the idempotency key of a message or change; `None` for other commands.
-fn describe(command: &Command) -> Option<(AdmissionRequest<'_>, ClientMessageId)> {
+fn describe(command: &MessageCommand) -> Option<(AdmissionRequest<'_>, ClientMessageId)> {
     match command {
-        Command::Message(MessageCommand::Append(message)) => {
+        MessageCommand::Append(message) => {
             let options = message.qualities.as_deref();
             let admission = AdmissionRequest {
                 is_mass_mention: options.is_some_and(|stored| stored.said.mentions.is_broadcast()),
@@ -76,7 +96,7 @@ fn describe(command: &Command) -> Option<(AdmissionRequest<'_>, ClientMessageId)
             };
             Some((admission, message.client_message_id))
         }
-        Command::Message(MessageCommand::Change(change)) => {
+        MessageCommand::Change(change) => {
             let admission = AdmissionRequest {
                 is_mass_mention: matches!(
                     &change.change.said,
@@ -97,7 +117,10 @@ async fn admit_and_commit(
     command: Command,
     review_deadline: Option<Instant>,
 ) -> Result<StateReply, Refusal> {
-    let (Some((mut admission, id)), Command::Message(write)) = (describe(&command), &command) else {
+    let Command::Message(write) = &command else {
+        return replica.propose(command).await;
+    };
+    let Some((mut admission, id)) = describe(write) else {
         return replica.propose(command).await;
     };
     // Before the state is read: an earlier attempt is then either applied or recorded as unresolved.

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use throng_planted::injected_bug;
-use throng_protocol::cluster::{Append, Grant, Mentions, PeerId, Refusal, Reply, ReplyResult, response};
+use throng_protocol::cluster::{
+    Append, Grant, GrantClaims, Mentions, PeerId, Refusal, Reply, ReplyResult, response,
+};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
 use throng_protocol::ids::{AppId, ChannelNumber, Position, Seq, ShardId, UserNumber};
@@ -16,6 +18,7 @@ use throng_state::command::{AppendMessage, Command, MessageCommand, SessionComma
 use throng_state::format::Stored as _;
 use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, View, query};
+use tokio::time::Instant;
 
 use super::admission::Submission;
 use super::authorization::{claims, read_refusal, writer};
@@ -41,23 +44,52 @@ pub(super) fn append(
     shard: ShardId,
     append: Append,
 ) -> impl Future<Output = ReplyResult> {
-    let received = tokio::time::Instant::now();
+    let received = Instant::now();
     let appending = prepare(ctx, peer, shard, append);
     async move {
         let PendingAppend {
             replica,
             submission,
-            bytes,
-            channel,
-            sender,
+            accepted,
             referenced,
             proposed_ms,
         } = appending?;
+        let Accepted { channel, sender, .. } = accepted;
         let stored = slow_log::commit(ctx, &replica, submission, channel, received, proposed_ms).await;
         let stored = stored.map_err(|refusal| {
             let redact = |refusal, at: Position| redact_refusal(&replica, refusal, channel, at.seq, sender);
             referenced.into_iter().flatten().fold(refusal, redact)
         });
+        accepted.acknowledge(ctx, shard, stored, received)
+    }
+}
+
+/// The fields of a message that are needed after its commit.
+#[derive(Clone, Copy)]
+pub(super) struct Accepted {
+    pub channel: ChannelNumber,
+    sender: UserNumber,
+    /// The size of the body.
+    bytes: usize,
+}
+
+impl Accepted {
+    pub fn of(message: &AppendMessage) -> Self {
+        Self {
+            channel: message.channel,
+            sender: message.claims.number,
+            bytes: message.body.len(),
+        }
+    }
+
+    /// Counts the message if it is new, and returns its reply.
+    pub fn acknowledge(
+        self,
+        ctx: &Context,
+        shard: ShardId,
+        stored: Result<throng_state::Reply, Refusal>,
+        received: Instant,
+    ) -> ReplyResult {
         let response::Appended {
             epoch,
             seq,
@@ -65,9 +97,9 @@ pub(super) fn append(
             repeat,
         } = extract(stored?)?;
         if !repeat {
-            (ctx.feeds.audiences).on_message((shard, channel), sender, received);
+            (ctx.feeds.audiences).on_message((shard, self.channel), self.sender, received);
             ctx.cluster.counters().appended.inc();
-            ctx.cluster.counters().appended_bytes.inc_by(bytes as u64);
+            ctx.cluster.counters().appended_bytes.inc_by(self.bytes as u64);
         }
         Ok(Reply::Appended {
             epoch,
@@ -106,10 +138,7 @@ pub(super) async fn prefetch_target(
 struct PendingAppend<'a> {
     replica: Arc<Replica>,
     submission: Submission<'a>,
-    /// The size of the body.
-    bytes: usize,
-    channel: ChannelNumber,
-    sender: UserNumber,
+    accepted: Accepted,
     /// The quoted message, if it is in the same channel, and the root of a reply.
     referenced: [Option<Position>; 2],
     proposed_ms: u64,
@@ -123,6 +152,31 @@ fn prepare(
 ) -> Result<PendingAppend<'_>, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.require_leader()?;
+    let now = ctx.cluster.now_ms();
+    let claims = writer(ctx, append.by.clone(), now)?;
+    let message = build(ctx, &replica, append, claims, now)?;
+    let referenced = message.qualities.as_deref().map_or([None; 2], |stored| {
+        let quote = stored.said.quote.as_ref();
+        let quote = quote.filter(|quote| quote.channel.is_none() || quote.number == message.channel);
+        [quote.map(|quote| quote.position), stored.thread]
+    });
+    Ok(PendingAppend {
+        accepted: Accepted::of(&message),
+        submission: submit(ctx, peer, &replica, MessageCommand::Append(message))?,
+        replica,
+        referenced,
+        proposed_ms: now,
+    })
+}
+
+/// The command of a message whose sender has these verified claims.
+pub(super) fn build(
+    ctx: &Context,
+    replica: &Replica,
+    append: Append,
+    claims: GrantClaims,
+    now_ms: u64,
+) -> Result<AppendMessage, Refusal> {
     let bytes = append.body.len();
     if bytes > BODY_BYTES_MAX {
         return Err(refused(
@@ -130,44 +184,26 @@ fn prepare(
             format!("the body has {bytes} bytes; the limit is {BODY_BYTES_MAX}"),
         ));
     }
-    let now = ctx.cluster.now_ms();
-    let claims = writer(ctx, append.by, now)?;
     if injected_bug!("fence_not_judged_in_apply")
         && let Some(refusal) = replica.read_blocking(|view| read_refusal(view, append.channel, &claims))?
     {
         return Err(refusal);
     }
-    let app = claims.app.clone();
-    let channel = append.channel;
-    let sender = claims.number;
     let mut options = append.qualities;
-    let mut referenced = [None; 2];
     if let Some(stored) = options.as_deref_mut() {
-        files::prepare_attachments(ctx, &replica, &mut stored.attachments)?;
-        threads::prepare_reply(ctx, &replica, channel, &claims, stored)?;
-        stored.found.inboxes = inboxes(ctx, &app, &stored.said.mentions);
-        let quote = stored.said.quote.as_ref();
-        let quote = quote.filter(|quote| quote.channel.is_none() || quote.number == channel);
-        referenced = [quote.map(|quote| quote.position), stored.thread];
+        files::prepare_attachments(ctx, replica, &mut stored.attachments)?;
+        threads::prepare_reply(ctx, replica, append.channel, &claims, stored)?;
+        stored.found.inboxes = inboxes(ctx, &claims.app, &stored.said.mentions);
     }
-    let command = MessageCommand::Append(AppendMessage {
+    Ok(AppendMessage {
         channel: append.channel,
         claims,
         client_message_id: append.client_message_id,
         first_attempt_ms: append.first_attempt_ms,
-        proposed_ms: now,
+        proposed_ms: now_ms,
         body: append.body,
         qualities: options,
         expansion: append.expansion,
-    });
-    Ok(PendingAppend {
-        submission: submit(ctx, peer, &replica, command)?,
-        replica,
-        bytes,
-        channel,
-        sender,
-        referenced,
-        proposed_ms: now,
     })
 }
 

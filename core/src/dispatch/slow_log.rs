@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
-use throng_protocol::cluster::slow_log::{CHANNEL_NAMES_MAX, Record, Span};
+use throng_protocol::cluster::slow_log::{CHANNEL_NAMES_MAX, LeaderSpan, Record, Span};
 use throng_protocol::cluster::{Refusal, Reply, Request, ShardRequest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId, Ts};
@@ -31,19 +31,30 @@ pub(super) fn commit<'a>(
         Submission::Limited(committing) => Either::Right(committing),
     };
     stages::time_leader(received, committing).map(move |(result, slow)| {
-        if let Some(span) = slow
-            && let Some((seq, ts)) = stored_as(&result, proposed_ms)
-        {
-            ctx.slow_log.push(Record {
-                shard: replica.shard(),
-                channel,
-                seq,
-                ts,
-                span: Span::Leader(span),
-            });
-        }
+        record_commit(ctx, (replica.shard(), channel), &result, slow, proposed_ms);
         result
     })
+}
+
+/// Records a commit if it was `slow`.
+pub(super) fn record_commit(
+    ctx: &Context,
+    (shard, channel): (ShardId, ChannelNumber),
+    result: &Result<StateReply, Refusal>,
+    slow: Option<LeaderSpan>,
+    proposed_ms: u64,
+) {
+    if let Some(span) = slow
+        && let Some((seq, ts)) = stored_as(result, proposed_ms)
+    {
+        ctx.slow_log.push(Record {
+            shard,
+            channel,
+            seq,
+            ts,
+            span: Span::Leader(span),
+        });
+    }
 }
 
 fn stored_as(result: &Result<StateReply, Refusal>, proposed_ms: u64) -> Option<(Seq, Ts)> {

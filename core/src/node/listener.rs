@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{
     self, BACKUP_LANE, FEED_LANE, FIRST_VERSION, MetaRequest, NodeRequest, PRESENCE_LANE, PeerId,
     REQUEST_LANE, Refusal, Reply, ReplyResult, Request, SHARD_BACKUP_LANE, WORK_LANE,
@@ -13,14 +14,17 @@ use throng_protocol::ids::NodeId;
 use throng_raft_store::wire::RaftResponse;
 use throng_transport::cluster::{LaneReader, LaneWriter, RELAY_LANE};
 use throng_transport::overload::Queue;
+use throng_transport::work::BatchHandler;
 use throng_transport::{
     AcceptError, ClusterConnection, ClusterEndpoint, Feedback, LinkClosed, serve_rpc, work,
 };
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::cluster::traffic::PeerTraffic;
 use crate::cluster::{heartbeats, identity, stale};
+use crate::dispatch::batch::Batch;
 use crate::dispatch::{self, Context};
 use crate::feed;
 use crate::limits::{
@@ -272,21 +276,27 @@ impl Listener {
                     // source port.
                     ctx.cluster.peers.use_configured_addresses(map);
                 }
-                if let Err(
-                    Refusal::NotLeader { .. }
-                    | Refusal::Code {
-                        code: Code::Unavailable,
-                        ..
-                    },
-                ) = reply
-                {
+                if is_inconclusive(&reply) {
                     work::report(Feedback::Inconclusive);
                 }
                 cluster::encode_reply(&reply, version)
             }
         };
+        let start_batch = |request: &Bytes| {
+            let request = Request::decode(request, version).ok()?;
+            let batch = Batch::new(&self.ctx, peer, &request)
+                .filter(|_| !identity::is_suspect(&self.ctx.cluster, peer, version))?;
+            let in_flight = self.ctx.requests.token();
+            Some(Box::new(Messages {
+                batch,
+                version,
+                in_flight,
+            }) as Box<dyn BatchHandler>)
+        };
         let served = match lane {
-            WORK_LANE => work::serve(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await,
+            WORK_LANE => {
+                work::serve(writer, reader, handler, &start_batch, REQUESTS_IN_FLIGHT_PER_LANE).await
+            }
             _ => serve_rpc(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await,
         };
         served.map_err(|error| error.to_string())
@@ -296,6 +306,48 @@ impl Listener {
         self.tasks
             .spawn(until_cancelled(self.stop.clone(), Box::pin(task)));
     }
+}
+
+/// The messages of one batch of requests, on a connection of a wire version.
+struct Messages {
+    batch: Batch,
+    version: u16,
+    in_flight: TaskTrackerToken,
+}
+
+impl BatchHandler for Messages {
+    fn add(&mut self, request: &Bytes) -> bool {
+        Request::decode(request, self.version).is_ok_and(|request| self.batch.add(request))
+    }
+
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Vec<(Bytes, Feedback)>> {
+        let Self {
+            batch,
+            version,
+            in_flight,
+        } = *self;
+        Box::pin(async move {
+            let _in_flight = in_flight;
+            let respond = |reply| match is_inconclusive(reply) {
+                true => (cluster::encode_reply(reply, version), Feedback::Inconclusive),
+                false => (cluster::encode_reply(reply, version), Feedback::SERVED),
+            };
+            let replies = batch.commit().await;
+            replies.iter().map(respond).collect()
+        })
+    }
+}
+
+/// Whether a request has failed for another reason than load.
+fn is_inconclusive(reply: &ReplyResult) -> bool {
+    matches!(
+        reply,
+        Err(Refusal::NotLeader { .. }
+            | Refusal::Code {
+                code: Code::Unavailable,
+                ..
+            })
+    )
 }
 
 /// Refuses a request whose caller has given up, without decoding it.

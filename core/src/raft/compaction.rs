@@ -6,23 +6,31 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
-use throng_raft_store::LogSize;
+use throng_raft_store::{LogSize, ShardTiming};
 use tokio::time::{Instant, sleep};
 
 use super::log_hold::LogHolds;
 use super::log_retention::{Backlog, Replication};
 use super::{Raft, ShardHandle};
 use crate::limits::{
-    COMPACTION_SNAPSHOT_TIMEOUT, LOG_DRAIN_BYTES_PER_SECOND, LOG_HOLD_CHECK_INTERVAL,
+    BURST_END_DELAY, COMPACTION_SNAPSHOT_TIMEOUT, LOG_DRAIN_BYTES_PER_SECOND, LOG_HOLD_CHECK_INTERVAL,
     LOG_RETENTION_CHECK_INTERVAL,
 };
 
 /// Purges the entries that the last snapshot covers, down to `log_keep` and the limits by size and age, and reviews the log holds, until the group
-/// stops.
-pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size: LogSize, log_keep: u64) {
+/// stops. `log_keep` and `snapshot_every` count the messages of a batch, whereas openraft would count the batch as one entry.
+pub(super) async fn purge_after_snapshots(
+    raft: Raft,
+    holds: Arc<LogHolds>,
+    size: LogSize,
+    timing: ShardTiming,
+) {
     let mut snapshots = raft.watch_snapshot_progress();
     let mut backlog = Backlog::new(Instant::now());
     let mut purged = 0;
+    let mut requested_after = None;
+    // The applied index before a whole interval of waiting.
+    let mut watched = None;
     let excess = |bytes| size.excess(bytes).unwrap_or(0);
     loop {
         let (replication, space, now) = (replication(&raft), size.store_space(), Instant::now());
@@ -31,8 +39,19 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
         }
         let limits = holds.limits(space);
         let covered = snapshots.get().map_or(0, |last| last.index);
+        let batched = size.batched_commands(covered, replication.applied);
+        // The purge after a burst of batches spares their copy from the WAL.
+        let is_idle = watched.take() == Some(replication.applied);
+        if batched > 0
+            && (is_idle || replication.applied.saturating_sub(covered) + batched / 2 >= timing.snapshot_every)
+            && std::mem::replace(&mut requested_after, Some(covered)) != Some(covered)
+            && raft.trigger().snapshot().await.is_err()
+        {
+            return;
+        }
         let target = covered
-            .saturating_sub(log_keep)
+            .saturating_sub(timing.log_keep)
+            .max(size.before_commands(covered, timing.log_keep))
             .max(excess(limits.normal).min(covered));
         let mut released = target;
         if let Some(limit) = limits.lagging {
@@ -56,6 +75,8 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
                 }
             }
             () = holds.changed.notified() => {}
+            () = size.grown_by_batches() => {}
+            () = sleep(BURST_END_DELAY), if batched > 0 => watched = Some(replication.applied),
             () = sleep(LOG_HOLD_CHECK_INTERVAL), if holds.is_active() => {}
             () = sleep(LOG_RETENTION_CHECK_INTERVAL), if released < target || through < due => {}
         }
@@ -70,6 +91,7 @@ fn replication(raft: &Raft) -> Replication {
     let matched = members.map(|(id, stored)| (*id, stored.as_ref().map(|last| last.index)));
     Replication {
         last_log: metrics.last_log_index.unwrap_or(0),
+        applied: metrics.last_applied.map_or(0, |last| last.index),
         purged: metrics.purged.map_or(0, |last| last.index),
         is_term_purged: metrics
             .purged

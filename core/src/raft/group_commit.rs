@@ -3,7 +3,7 @@
 //! An append has a nearly fixed cost: a log write, a message to each follower, and the group's bookkeeping. Proposals that arrive
 //! while one is in flight therefore wait and share the next. Proposers that were answered together are likely to propose together
 //! again, so the next append waits for a batch of that size, at most as long as the last append took. A lone proposal does not
-//! wait, unless its proposer has marked it as deferrable.
+//! wait, unless its proposer has marked it as deferrable. Consecutive messages of an append also share a [log entry](proposal::entries).
 //!
 //! `core/src/shard/burst.rs` decides which proposals are deferrable, and `raft-store/src/store/group_commit.rs` batches the disk writes of
 //! all shards into one fsync.
@@ -16,19 +16,21 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::raft::{WriteOption, WriteResult};
 use parking_lot::Mutex;
-use throng_raft_store::{CommandBytes, ReplyBytes, TypeConfig};
+use throng_raft_store::TypeConfig;
+use throng_state::Reply;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Raft;
+use super::proposal::{self, Proposal};
 use crate::limits::{DEFERRED_PROPOSALS_MAX, GROUP_COMMIT_BYTES_MAX, GROUP_COMMIT_DELAY_MAX};
 
-/// The result of a proposal.
-pub(super) type Outcome = Result<ReplyBytes, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
+/// The result of a proposal: one reply per command.
+pub(super) type Outcome = Result<Vec<Reply>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
 /// Whether a proposal may wait for others while no append is in flight.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
     /// It goes out with the next append, and takes the deferred proposals along.
     Immediate,
@@ -64,6 +66,8 @@ struct Queue {
     /// Whether one of the waiting proposals is [`Urgency::Immediate`].
     is_urgent: bool,
     waiting: Vec<Pending>,
+    /// The number of commands in `waiting`, in which batches are measured.
+    commands: usize,
     /// The number of the newest append. Only its completion starts the next one; otherwise every slow append that the timer has
     /// overtaken would start an additional chain of small appends.
     generation: u64,
@@ -75,12 +79,12 @@ struct Queue {
 
 impl Queue {
     fn may_defer(&self) -> bool {
-        !self.is_urgent && (1..DEFERRED_PROPOSALS_MAX).contains(&self.waiting.len())
+        !self.is_urgent && (1..DEFERRED_PROPOSALS_MAX).contains(&self.commands)
     }
 }
 
 struct Pending {
-    command: CommandBytes,
+    proposal: Proposal,
     reply: oneshot::Sender<Outcome>,
 }
 
@@ -101,8 +105,8 @@ impl Drop for BatchGuard {
 
 impl GroupCommit {
     /// Proposes a command, alone or in a batch, and waits until it is committed and applied.
-    pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes, urgency: Urgency) -> Outcome {
-        match self.enqueue(command, urgency) {
+    pub async fn propose(self: &Arc<Self>, raft: &Raft, proposal: Proposal, urgency: Urgency) -> Outcome {
+        match self.enqueue(proposal, urgency) {
             Ok((action, receiver)) => {
                 match action {
                     ProposerAction::None => {}
@@ -114,15 +118,16 @@ impl GroupCommit {
                 }
                 receiver.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)))
             }
-            Err((number, command)) => {
+            Err((number, proposal)) => {
                 let _permit = BatchGuard {
                     proposals: Arc::clone(self),
                     raft: raft.clone(),
                     number,
                 };
                 // Boxed to keep the future of queued proposals small.
-                let written = raft.client_write(command).boxed().await;
-                written.map(|written| written.data)
+                let count = proposal.count();
+                let written = raft.client_write(proposal::encode(&[proposal])).boxed().await;
+                written.map(|written| proposal::decode(&written.data, count))
             }
         }
     }
@@ -134,30 +139,28 @@ impl GroupCommit {
     }
 
     /// Queues a command, or returns it with its turn if it is to be appended alone at once.
-    fn enqueue(
-        &self,
-        command: CommandBytes,
-        urgency: Urgency,
-    ) -> Result<QueuedProposal, (u64, CommandBytes)> {
+    fn enqueue(&self, proposal: Proposal, urgency: Urgency) -> Result<QueuedProposal, (u64, Proposal)> {
         let mut queue = self.queue.lock();
         if !std::mem::replace(&mut queue.is_busy, true) {
             match urgency {
-                Urgency::Immediate => return Err((queue.generation, command)),
+                // Several messages suggest that their senders will send again together, which the next append should wait for.
+                Urgency::Immediate if proposal.count() > 1 => queue.is_deferred = true,
+                Urgency::Immediate => return Err((queue.generation, proposal)),
                 Urgency::Deferrable => queue.is_deferred = true,
             }
         }
         queue.is_urgent |= urgency == Urgency::Immediate;
         let (reply, receiver) = oneshot::channel();
-        queue.waiting.push(Pending { command, reply });
-        let count = queue.waiting.len();
-        if count >= queue.target_batch
+        queue.commands += proposal.count();
+        queue.waiting.push(Pending { proposal, reply });
+        if queue.commands >= queue.target_batch
             && let Some(batch_full) = queue.batch_full.take()
         {
             let _ = batch_full.send(());
         }
-        let action = match count {
-            1 => ProposerAction::StartTimer(queue.generation),
+        let action = match queue.waiting.len() {
             _ if queue.is_deferred && !queue.may_defer() => ProposerAction::Flush(queue.generation),
+            1 => ProposerAction::StartTimer(queue.generation),
             _ => ProposerAction::None,
         };
         Ok((action, receiver))
@@ -181,6 +184,7 @@ impl GroupCommit {
         queue.generation += 1;
         queue.is_deferred = false;
         queue.is_urgent = false;
+        queue.commands = 0;
         let mut batches: Vec<Vec<Pending>> = Vec::new();
         let mut bytes = 0;
         for waiting in queue.waiting.drain(..) {
@@ -188,7 +192,7 @@ impl GroupCommit {
             if waiting.reply.is_closed() {
                 continue;
             }
-            let length = waiting.command.0.len();
+            let length = waiting.proposal.size();
             match batches.last_mut() {
                 Some(batch) if bytes < GROUP_COMMIT_BYTES_MAX => {
                     batch.push(waiting);
@@ -213,9 +217,9 @@ impl GroupCommit {
                 return;
             }
             // Half of the late arrivals count too, so that the batches soon merge. The target halves when load drops.
-            let count = completed + queue.waiting.len() / 2;
+            let count = completed + queue.commands / 2;
             queue.target_batch = count.max(queue.target_batch / 2);
-            if queue.target_batch < 2 || queue.waiting.len() >= queue.target_batch {
+            if queue.target_batch < 2 || queue.commands >= queue.target_batch {
                 return;
             }
             queue.batch_full = Some(batch_full);
@@ -243,11 +247,12 @@ impl GroupCommit {
 /// Proposes a batch, and sends each proposer its result.
 async fn append(guard: BatchGuard, batch: Vec<Pending>) {
     let started = Instant::now();
-    let count = batch.len();
-    let (commands, replies): (Vec<_>, Vec<_>) = batch
+    let (proposals, replies): (Vec<_>, Vec<_>) = batch
         .into_iter()
-        .map(|waiting| (waiting.command, waiting.reply))
+        .map(|waiting| (waiting.proposal, waiting.reply))
         .unzip();
+    let count = proposals.iter().map(Proposal::count).sum();
+    let commands: Vec<_> = proposal::entries(&proposals).map(proposal::encode).collect();
     let written = match guard
         .raft
         .client_write_many(commands, WriteOption::default())
@@ -261,7 +266,7 @@ async fn append(guard: BatchGuard, batch: Vec<Pending>) {
             return;
         }
     };
-    reply_all(replies, written, || stop_reason(&guard.raft)).await;
+    reply_all(&proposals, replies, written, || stop_reason(&guard.raft)).await;
     guard
         .proposals
         .await_target_batch(guard.number, count, started.elapsed().min(GROUP_COMMIT_DELAY_MAX))
@@ -270,6 +275,7 @@ async fn append(guard: BatchGuard, batch: Vec<Pending>) {
 
 /// Sends each proposer its result. The stream ends early if the group stops.
 async fn reply_all<S>(
+    proposals: &[Proposal],
     replies: Vec<oneshot::Sender<Outcome>>,
     written: S,
     stop_reason: impl Fn() -> Fatal<TypeConfig>,
@@ -277,14 +283,21 @@ async fn reply_all<S>(
     S: Stream<Item = Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>> + Unpin,
 {
     let mut written = written.fuse();
-    for reply in replies {
-        let outcome = match written.next().await {
-            Some(Ok(Ok(written))) => Ok(written.response),
+    let mut replies = replies.into_iter();
+    for entry in proposal::entries(proposals) {
+        let count = entry.iter().map(Proposal::count).sum();
+        let mut outcome = match written.next().await {
+            Some(Ok(Ok(written))) => Ok(proposal::decode(&written.response, count).into_iter()),
             Some(Ok(Err(error))) => Err(RaftError::APIError(error)),
             Some(Err(_)) | None => Err(RaftError::Fatal(stop_reason())),
         };
-        // The proposer may have given up.
-        let _ = reply.send(outcome);
+        for (proposal, reply) in entry.iter().zip(&mut replies) {
+            // The proposer may have given up.
+            let _ = reply.send(match &mut outcome {
+                Ok(all) => Ok(all.take(proposal.count()).collect()),
+                Err(error) => Err(error.clone()),
+            });
+        }
     }
 }
 
@@ -302,13 +315,13 @@ mod tests {
     use super::Urgency::{Deferrable, Immediate};
     use super::*;
 
-    fn command(bytes: usize) -> CommandBytes {
-        CommandBytes(Bytes::from(vec![7; bytes]))
+    fn command(bytes: usize) -> Proposal {
+        Proposal::Command(Bytes::from(vec![7; bytes]))
     }
 
     /// The command sizes of each batch.
     fn lengths(batches: Vec<Vec<Pending>>) -> Vec<Vec<usize>> {
-        let lengths = |batch: &Vec<Pending>| batch.iter().map(|waiting| waiting.command.0.len()).collect();
+        let lengths = |batch: &Vec<Pending>| batch.iter().map(|waiting| waiting.proposal.size()).collect();
         batches.iter().map(lengths).collect()
     }
 
@@ -413,7 +426,10 @@ mod tests {
             left?;
             Some((Err(Fatal::Stopped), None))
         });
-        reply_all(replies, Box::pin(written), || Fatal::Stopped).await;
+        reply_all(&[1; 4].map(command), replies, Box::pin(written), || {
+            Fatal::Stopped
+        })
+        .await;
         for receivers in receivers {
             let outcome = receivers.await.expect("an answer");
             assert!(

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, InitializeError, LinearizableReadError,
@@ -17,7 +16,8 @@ use throng_protocol::cluster::GroupMembers;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::Plane;
 use throng_raft_store::wire::BootstrapState;
-use throng_raft_store::{CommandBytes, LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
+use throng_raft_store::{LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
+use throng_state::Reply;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -31,6 +31,7 @@ use super::log_hold::LogHolds;
 use super::network::NetworkFactory;
 use super::pacing::Pacer;
 use super::pre_vote::TieBreaker;
+use super::proposal::Proposal;
 use super::watchdog::{Position, Watchdog};
 use super::{Elections, Raft, Target, Transport};
 use crate::limits::{
@@ -225,7 +226,7 @@ impl ShardHandle {
             raft.clone(),
             Arc::clone(&self.holds),
             log_size.clone(),
-            timing.log_keep,
+            timing,
         );
         let purge_task = AbortOnDropHandle::new(tokio::spawn(purge_task));
         let group = Group {
@@ -289,9 +290,11 @@ impl ShardHandle {
         }
     }
 
-    /// The number of committed entries that this replica lacks.
+    /// The number of committed entries that this replica lacks. A batch counts as the lone messages that take as long.
     pub fn lag(&self) -> u64 {
-        self.watchdog.committed().saturating_sub(self.status().last_log)
+        let weight = self.group().map_or(1, |group| group.log_size.entry_weight());
+        let entries = self.watchdog.committed().saturating_sub(self.status().last_log);
+        entries.saturating_mul(weight)
     }
 
     pub(super) fn watchdog(&self) -> &Watchdog {
@@ -505,14 +508,14 @@ impl ShardHandle {
     }
 
     /// Commits and applies a command, and returns the state machine's reply. The caller bounds the proposals in flight.
-    pub async fn propose(&self, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
+    pub async fn propose(&self, proposal: Proposal, urgency: Urgency) -> Result<Vec<Reply>, ProposeError> {
         self.require_leader()?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
         let started = Instant::now();
         // Pass the future to `timeout_at` directly: binding it to a variable would enlarge this function's future, which every message has.
         let result = tokio::select! {
             biased;
-            proposed = timeout_at(started + PROPOSE_TIMEOUT, self.commit(raft, command, urgency)) => {
+            proposed = timeout_at(started + PROPOSE_TIMEOUT, self.commit(raft, proposal, urgency)) => {
                 proposed.unwrap_or(Err(ProposeError::Timeout))
             }
             () = self.discard.notified() => Err(ProposeError::Discarded),
@@ -527,15 +530,16 @@ impl ShardHandle {
         self.commits_slowly.load(Ordering::Relaxed)
     }
 
-    async fn commit(&self, raft: &Raft, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
+    async fn commit(
+        &self,
+        raft: &Raft,
+        proposal: Proposal,
+        urgency: Urgency,
+    ) -> Result<Vec<Reply>, ProposeError> {
         let mut backoff = LEASE_RETRY_BACKOFF;
         loop {
-            match self
-                .proposals
-                .propose(raft, CommandBytes(command.clone()), urgency)
-                .await
-            {
-                Ok(reply) => return Ok(reply.0),
+            match self.proposals.propose(raft, proposal.clone(), urgency).await {
+                Ok(replies) => return Ok(replies),
                 Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))
                     if self.awaits_lease(&forward) =>

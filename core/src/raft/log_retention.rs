@@ -19,6 +19,7 @@ use crate::settings::StorageSettings;
 #[derive(Debug, Default)]
 pub(super) struct Replication {
     pub last_log: u64,
+    pub applied: u64,
     pub purged: u64,
     /// Whether an entry of the current term has been purged.
     pub is_term_purged: bool,
@@ -126,6 +127,7 @@ mod tests {
         let replicated = |matched: &[Option<u64>], is_term_purged| {
             let replication = Replication {
                 last_log: 900,
+                applied: 900,
                 purged: 100,
                 is_term_purged,
                 matched: (1..).zip(matched.iter().copied()).collect(),

@@ -264,6 +264,7 @@ impl Group {
     }
 
     fn members(&self, learner: Option<Member>) -> Members {
+        let lag_max = PROMOTION_LAG_MAX / self.log_size.entry_weight();
         let metrics = self.raft.metrics();
         // The Raft group cannot publish metrics, and blocks, while this guard is held.
         let metrics = metrics.borrow_watched();
@@ -280,7 +281,7 @@ impl Group {
             is_committed: config
                 .log_id()
                 .is_some_and(|set| Some(set) <= metrics.last_applied),
-            is_caught_up: stored.is_some_and(|stored| stored + PROMOTION_LAG_MAX >= last),
+            is_caught_up: stored.is_some_and(|stored| stored + lag_max >= last),
         }
     }
 

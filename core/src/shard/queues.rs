@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Shed};
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{AppId, ShardId};
 use throng_transport::overload::Queue;
-use throng_transport::{FairGate, Feedback, Permit, work};
+use throng_transport::{FairGate, Feedback, Permit, Permits, work};
 use tokio::time::Instant;
 
 use super::burst::{BurstDetector, Source};
@@ -27,7 +27,7 @@ use crate::refusal::refused;
 #[derive(Debug)]
 pub(crate) struct Queues {
     shard: ShardId,
-    commits: FairGate,
+    commits: Arc<FairGate>,
     /// Whether a proposal has found the commit queue full since the last call of `take_full`.
     was_full: AtomicBool,
     /// Whether the commit queue can hold a whole batch of deferred proposals. Otherwise they would wait for it in vain.
@@ -42,7 +42,7 @@ impl Queues {
     pub(super) fn new(shard: ShardId, writers: Arc<Writers>, counters: Counters) -> Self {
         Self {
             shard,
-            commits: FairGate::new(COMMIT_QUEUE),
+            commits: Arc::new(FairGate::new(COMMIT_QUEUE)),
             was_full: AtomicBool::new(false),
             may_defer: AtomicBool::new(true),
             writers,
@@ -62,7 +62,7 @@ impl Queues {
         let mut cost = 0;
         if let Some(flow) = &flow {
             self.writers.record(flow.owner());
-            cost = 1 + bytes / COMMIT_UNIT_BYTES;
+            cost = commit_cost(bytes);
         }
         let contended = || {
             flow.clone()
@@ -75,6 +75,17 @@ impl Queues {
             .await;
         work::stages::mark_proposed();
         permit.map_err(|reason| self.shed(queue, flow.as_ref(), reason))
+    }
+
+    /// No turns yet, for [`Self::try_commit`].
+    pub(super) fn commit_permits(&self) -> Permits {
+        Permits::new(Arc::clone(&self.commits))
+    }
+
+    /// Adds the turn of an app's proposal of this size, unless it would have to wait.
+    pub(super) fn try_commit(&self, permits: &mut Permits, bytes: usize, app: &AppId) -> bool {
+        self.writers.record(app);
+        permits.try_add(commit_cost(bytes))
     }
 
     /// Whether a proposal that has its turn may wait for a larger batch. Large ones may not: a few of them would hold the commit
@@ -132,6 +143,10 @@ impl Queues {
         let text = format!("too many requests are pending on shard {}: {reason}", self.shard);
         refused(Code::Overloaded, text)
     }
+}
+
+fn commit_cost(bytes: usize) -> usize {
+    1 + bytes / COMMIT_UNIT_BYTES
 }
 
 /// A request leaves a queue when its caller gives up.

@@ -1,10 +1,11 @@
 //! One shard's replica on this node: its Raft group, its applied state, and its failure state.
 
+mod batch;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use throng_protocol::cluster::{Refusal, ShardStatus};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
@@ -12,11 +13,12 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::{DigestOutcome, StateReader};
-use throng_state::command::{MessageCommand, RewrittenWrite};
+use throng_state::command::{AppendMessage, HashedMessage, MessageCommand, RewrittenWrite};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
+pub(crate) use self::batch::MessageBatch;
 use super::ShardContext;
 use super::burst::Source;
 use super::cold_reads::ColdReads;
@@ -29,7 +31,7 @@ use super::observer::ObserverReceiver;
 use super::queues::Queues;
 use crate::counters::Counters;
 use crate::limits::{MANAGEMENT_COMMIT_WAIT, SEALER_POLL_INTERVAL};
-use crate::raft::{Position, ProposeError, ShardHandle};
+use crate::raft::{Position, Proposal, ProposeError, ShardHandle};
 use crate::refusal::{accepted, refused};
 use crate::safety::DISK_STALLED;
 use crate::shard::change_log::ChangeLog;
@@ -61,9 +63,9 @@ pub(crate) struct ReplicaGauges {
     pub journal_lag: Duration,
 }
 
-/// A command in its log encoding.
+/// A command that is ready for the log.
 pub(crate) struct EncodedCommand {
-    bytes: Bytes,
+    proposal: Proposal,
     flow: Option<Flow>,
     /// The channel and the sender, if the command is a message.
     source: Option<Source>,
@@ -72,7 +74,7 @@ pub(crate) struct EncodedCommand {
 impl EncodedCommand {
     /// The size of the log entry's payload, in bytes.
     pub fn size(&self) -> usize {
-        self.bytes.len()
+        self.proposal.size()
     }
 }
 
@@ -255,12 +257,17 @@ impl Replica {
             );
             return Err(refused(Code::Unavailable, text));
         }
-        let stamped = level
-            .records_events()
-            .then(|| self.events.stamp(command, level))
-            .flatten();
+        let proposal = match command {
+            Command::Message(MessageCommand::Append(message)) if level.batches_messages() => {
+                Proposal::message(self.hash(message.clone(), level))
+            }
+            _ => {
+                let stamped = level.records_events().then(|| self.events.stamp(command, level));
+                Proposal::Command(stamped.flatten().as_ref().unwrap_or(command).encode(level))
+            }
+        };
         Ok(EncodedCommand {
-            bytes: stamped.as_ref().unwrap_or(command).encode(level),
+            proposal,
             flow: command.flow(),
             source: match command {
                 Command::Message(MessageCommand::Append(message)) => {
@@ -275,23 +282,20 @@ impl Replica {
         })
     }
 
+    fn hash(&self, message: AppendMessage, level: ClusterVersion) -> HashedMessage {
+        let records_event = self.events.records(&message.claims.app);
+        HashedMessage::new(message, level, records_event)
+    }
+
     /// Waits for a turn in the commit queue, and then commits and applies a command from [`Self::encode`].
     pub async fn commit(&self, command: EncodedCommand) -> Result<Reply, Refusal> {
         self.counters.proposals.inc();
-        let _permit = self
-            .queues
-            .commit_permit(command.bytes.len(), command.flow)
-            .await?;
-        let urgency = self.queues.urgency(command.bytes.len(), command.source);
-        let reply = self.handle.propose(command.bytes, urgency).await;
-        let reply = reply.map_err(|error| self.refusal(error))?;
-        match Reply::decode(&reply) {
-            Ok(reply) => accepted(reply),
-            Err(error) => Err(refused(
-                Code::Internal,
-                format!("the state machine's reply cannot be decoded: {error}"),
-            )),
-        }
+        let bytes = command.size();
+        let _permit = self.queues.commit_permit(bytes, command.flow).await?;
+        let urgency = self.queues.urgency(bytes, command.source);
+        let replies = self.handle.propose(command.proposal, urgency).await;
+        let reply = replies.map_err(|error| self.refusal(error))?.pop();
+        accepted(reply.expect("invariant: a command has a reply"))
     }
 
     /// The shard's cluster version, which selects the encoding of its commands, outbox records and grants.

@@ -1,9 +1,11 @@
 //! The entry point: decodes a committed command and dispatches it to the state machine of its plane.
 
+use bytes::Bytes;
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
 
-use crate::command::Command;
+use crate::codec::DecodeError;
+use crate::command::{AppendBatch, Command};
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::limits::Bounds;
@@ -32,8 +34,34 @@ pub fn apply_within(
     index: u64,
     command: &[u8],
 ) -> Result<Vec<Effect>, ApplyError> {
+    apply_decoded(bounds, plane, view, index, Command::decode(command))
+}
+
+/// [`apply_within`] without a copy of the bodies of messages.
+#[doc(hidden)]
+pub fn apply_shared(
+    bounds: &Bounds,
+    plane: Plane,
+    view: &dyn View,
+    index: u64,
+    command: &Bytes,
+) -> Result<Vec<Effect>, ApplyError> {
+    let command = match AppendBatch::decode(command) {
+        Some(batch) => batch.map(Command::AppendBatch),
+        None => Command::decode(command),
+    };
+    apply_decoded(bounds, plane, view, index, command)
+}
+
+fn apply_decoded(
+    bounds: &Bounds,
+    plane: Plane,
+    view: &dyn View,
+    index: u64,
+    command: Result<Command, DecodeError>,
+) -> Result<Vec<Effect>, ApplyError> {
     let unreadable = |reason: String| ApplyError::Command { index, reason };
-    let command = Command::decode(command).map_err(|error| unreadable(error.to_string()))?;
+    let command = command.map_err(|error| unreadable(error.to_string()))?;
     let level = cluster_version::read(view)?;
     let mut effects = Effects::at(level);
     let cx = message::ApplyContext {
@@ -56,6 +84,11 @@ pub fn apply_within(
             management::apply(view, bounds, command, &mut effects)
         }
         (Plane::Message, Command::Message(command)) => message::apply(&cx, command, &mut effects),
+        (Plane::Message, Command::AppendBatch(batch)) => {
+            let replies = message::append_batch::apply(&cx, batch, &mut effects)?;
+            update_indexes(&cx, plane, &command, &mut effects)?;
+            return Ok(effects.finish_all(&replies));
+        }
         (Plane::Session, Command::Session(command)) => {
             session::apply(view, index, bounds, command, &mut effects)
         }

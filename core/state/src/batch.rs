@@ -33,6 +33,15 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Like [`Self::new`], but the writes among `effects` are visible too.
+    pub(crate) fn resume(base: &'a dyn View, effects: &'a mut Effects) -> Self {
+        let writes = effects.as_slice().iter().filter_map(write_of).collect();
+        Self {
+            writes,
+            ..Self::new(base, effects)
+        }
+    }
+
     /// The shard's cluster version.
     pub(crate) fn level(&self) -> ClusterVersion {
         self.effects.level()
@@ -48,11 +57,7 @@ impl<'a> Batch<'a> {
         let effects = effects.into_changes();
         self.changes += usize::from(!effects.is_empty());
         for effect in effects {
-            match &effect {
-                Effect::Put { key, value } => drop(self.writes.insert(key.clone(), Some(value.clone()))),
-                Effect::Delete { key } => drop(self.writes.insert(key.clone(), None)),
-                _ => {}
-            }
+            self.writes.extend(write_of(&effect));
             self.effects.push(effect);
         }
         Ok(value)
@@ -141,12 +146,59 @@ impl<'a> Batch<'a> {
     }
 }
 
+fn write_of(effect: &Effect) -> Option<(Key, Option<Bytes>)> {
+    match effect {
+        Effect::Put { key, value } => Some((key.clone(), Some(value.clone()))),
+        Effect::Delete { key } => Some((key.clone(), None)),
+        _ => None,
+    }
+}
+
+// The lookups that a store caches are passed on as they are.
 impl View for Batch<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
             None => self.base.get(key),
         }
+    }
+
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
+        match self.writes.get(key) {
+            Some(Some(value)) => visit(value),
+            Some(None) => {}
+            None => self.base.with_value(key, visit)?,
+        }
+        Ok(())
+    }
+
+    fn get_monotonic(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        match self.writes.get(key) {
+            Some(value) => Ok(value.clone()),
+            None => self.base.get_monotonic(key),
+        }
+    }
+
+    fn with_last_numbered(
+        &self,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), ViewError> {
+        let [from, end] =
+            [0, u64::MAX].map(|number| Key::from_iter(prefix.iter().copied().chain(number.to_be_bytes())));
+        let bounds = (Bound::Included(&from[..]), Bound::Excluded(&end[..]));
+        let mut written = self.writes.range::<[u8], _>(bounds);
+        let Some((key, value)) = written.next_back() else {
+            return self.base.with_last_numbered(prefix, visit);
+        };
+        let mut is_last = true;
+        self.base
+            .with_last_numbered(prefix, &mut |stored, _| is_last = stored <= &key[..])?;
+        match value.as_ref().filter(|_| is_last) {
+            Some(value) => visit(key, value),
+            None => (self.scan_back(&from, &end, 1)?.iter()).for_each(|(key, value)| visit(key, value)),
+        }
+        Ok(())
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {

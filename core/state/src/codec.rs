@@ -4,8 +4,8 @@
 //! rejected.
 
 use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use throng_protocol::encoding;
 use throng_protocol::model::ClusterVersion;
 
@@ -73,7 +73,10 @@ pub(crate) fn split_version<'a>(versions: &[u8], bytes: &'a [u8]) -> Result<(usi
 }
 
 /// Decodes a whole payload with the fields of `level`.
-pub(crate) fn decode<T: DeserializeOwned>(payload: &[u8], level: ClusterVersion) -> Result<T, DecodeError> {
+pub(crate) fn decode<'a, T: Deserialize<'a>>(
+    payload: &'a [u8],
+    level: ClusterVersion,
+) -> Result<T, DecodeError> {
     match encoding::decode(payload, level) {
         Ok((value, [])) => Ok(value),
         Ok((_, remaining)) => Err(DecodeError::LeftOver(remaining.len())),

@@ -6,6 +6,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
+mod append_batch;
 mod bans;
 mod capped;
 pub(crate) mod devices;
@@ -30,6 +31,9 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::fair::Flow;
 use throng_protocol::model::ClusterVersion;
 
+pub(crate) use append_batch::Hashes;
+#[doc(hidden)]
+pub use append_batch::{AppendBatch, HashedMessage};
 #[doc(hidden)]
 pub use bans::BanCommand;
 pub use capped::{CappedChange, CappedCommand};
@@ -86,6 +90,9 @@ pub enum Command {
     /// [`Purged`](crate::reply::Reply::Purged).
     #[doc(hidden)]
     Backfill,
+    /// To a message shard: appends messages. It has [one reply for each](crate::reply::Reply::decode_all), as to `Append`.
+    #[doc(hidden)]
+    AppendBatch(AppendBatch),
 }
 
 impl Command {
@@ -114,7 +121,7 @@ impl Command {
             }
             Self::Digest | Self::Erase(_) => Spec::internal(ClusterVersion::V3),
             Self::Recovery(_) => Spec::internal(ClusterVersion::V4),
-            Self::Backfill => Spec::internal(ClusterVersion::V5),
+            Self::Backfill | Self::AppendBatch(_) => Spec::internal(ClusterVersion::V5),
         }
     }
 
@@ -132,6 +139,17 @@ impl Command {
             false => Err(DecodeError::Malformed(format!(
                 "level {level} has no such command"
             ))),
+        }
+    }
+
+    /// The messages that the command appends for senders.
+    #[doc(hidden)]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other commands are no sends")]
+    pub fn into_messages(self) -> Vec<AppendMessage> {
+        match self {
+            Self::Message(MessageCommand::Append(message)) => vec![message],
+            Self::AppendBatch(batch) => batch.0.into_iter().map(|hashed| hashed.message).collect(),
+            _ => Vec::new(),
         }
     }
 

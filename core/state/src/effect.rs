@@ -77,12 +77,14 @@ pub(crate) struct Effects {
 }
 
 impl Effects {
+    /// The effects of a plain message.
+    pub(crate) const PER_MESSAGE: usize = 6;
+
     /// An empty list for a shard at cluster version `level`.
     pub(crate) fn at(level: ClusterVersion) -> Self {
         Self {
             level,
-            // A plain append has six effects.
-            effects: Vec::with_capacity(8),
+            effects: Vec::with_capacity(Self::PER_MESSAGE + 2),
         }
     }
 
@@ -136,6 +138,15 @@ impl Effects {
         self.effects.extend(other.effects);
     }
 
+    pub(crate) fn reserve(&mut self, additional: usize) {
+        self.effects.reserve(additional);
+    }
+
+    /// Discards the effects after the first `count`.
+    pub(crate) fn truncate(&mut self, count: usize) {
+        self.effects.truncate(count);
+    }
+
     /// The effects so far.
     pub(crate) fn as_slice(&self) -> &[Effect] {
         &self.effects
@@ -153,6 +164,12 @@ impl Effects {
             "a refused command has effects: {reply:?}"
         );
         self.effects.push(Effect::Reply(reply.encode()));
+        self.effects
+    }
+
+    /// [`Self::finish`] for a batch.
+    pub(crate) fn finish_all(mut self, replies: &[Reply]) -> Vec<Effect> {
+        self.effects.push(Effect::Reply(Reply::encode_all(replies)));
         self.effects
     }
 }

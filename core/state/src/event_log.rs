@@ -3,6 +3,7 @@
 use throng_protocol::cluster::erased_user;
 use throng_protocol::ids::{AppId, ChannelNumber, UserNumber};
 
+use crate::codec::{self, Stored as _};
 use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::keys;
@@ -13,6 +14,31 @@ use crate::record::{
 };
 use crate::tombstone::{TombstonedSubject, anonymize, anonymize_actor, contains_user};
 use crate::view::View;
+
+/// Writes the record of the command at a log index.
+pub(crate) fn append(
+    view: &dyn View,
+    stream: Stream,
+    index: u64,
+    mut record: EventRecord,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    // Keep the times ascending, which a read that starts at a given time relies on. Fair queuing and clock skew reorder proposals.
+    record.at_ms = record.at_ms.max(last_ms(view, stream)?);
+    effects.put(keys::event(stream, index), &record);
+    Ok(())
+}
+
+/// The time of a stream's last record; 0 if it has none. The store caches this lookup.
+fn last_ms(view: &dyn View, stream: Stream) -> Result<u64, ApplyError> {
+    let mut found = Ok(0);
+    view.with_last_numbered(&keys::events_of(stream), &mut |key, value| {
+        let at_ms =
+            EventRecord::split(value).and_then(|(level, payload)| codec::decode_prefix(payload, level));
+        found = at_ms.map_err(|error| corrupt(key, error.to_string()));
+    })?;
+    found
+}
 
 /// Keeps the names of an app's channels that are being deleted, if the app has references here. Events may be off by now.
 pub(crate) fn retain_log_names(

@@ -18,18 +18,16 @@ use throng_protocol::placement::Plane;
 
 pub use crate::record::Stream;
 
-use crate::codec::{self, Stored as _};
 use crate::command::{Cause, ChangeMessage, EventsCommand, MessageCommand, RecordEvents};
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
-use crate::event_log::visit;
+use crate::event_log::{self, visit};
 use crate::limits::{EVENT_TRIM_BYTES_MAX, EVENT_TRIM_WRITES_MAX};
 use crate::message::reaction::{self, ReactionCause};
 use crate::message::{self, ApplyContext};
 use crate::outcome::Outcome;
 use crate::record::{
-    EntryRecord, EventRecord, EventReference, EventsTrimmedRecord, LogRecord, Record, corrupt, read,
-    read_present,
+    EntryRecord, EventRecord, EventReference, EventsTrimmedRecord, LogRecord, Record, read, read_present,
 };
 use crate::reply::Reply;
 use crate::view::View;
@@ -82,17 +80,12 @@ fn record(cx: &ApplyContext<'_>, plane: Plane, command: &RecordEvents, effects: 
         }
     }
     for (stream, references) in streams {
-        // Keep the times ascending, which a read that starts at a given time relies on. Fair queuing and clock skew reorder proposals.
-        let at_ms = command.proposed_ms.max(last_ms(cx.view, stream)?);
-        let attribution = attribution.clone();
-        effects.put(
-            keys::event(stream, cx.index),
-            &EventRecord {
-                at_ms,
-                references,
-                attribution,
-            },
-        );
+        let record = EventRecord {
+            at_ms: command.proposed_ms,
+            references,
+            attribution: attribution.clone(),
+        };
+        event_log::append(cx.view, stream, cx.index, record, effects)?;
     }
     Ok(reply)
 }
@@ -256,15 +249,4 @@ fn trim(view: &dyn View, stream: Stream, before_ms: u64, effects: &mut Effects) 
         effects.put(keys::events_trimmed(stream), &trimmed);
     }
     Ok(Reply::Purged { more })
-}
-
-/// The time of a stream's last record; 0 if it has none. The store caches this lookup.
-fn last_ms(view: &dyn View, stream: Stream) -> Result<u64, ApplyError> {
-    let mut found = Ok(0);
-    view.with_last_numbered(&keys::events_of(stream), &mut |key, value| {
-        let at_ms =
-            EventRecord::split(value).and_then(|(level, payload)| codec::decode_prefix(payload, level));
-        found = at_ms.map_err(|error| corrupt(key, error.to_string()));
-    })?;
-    found
 }

@@ -49,7 +49,7 @@ pub mod view;
 
 pub use apply::apply;
 #[doc(hidden)]
-pub use apply::apply_within;
+pub use apply::{apply_shared, apply_within};
 pub use command::Command;
 pub use effect::{Effect, ListChange, Outgoing};
 pub use error::ApplyError;

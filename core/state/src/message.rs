@@ -4,6 +4,7 @@
 pub(crate) mod access;
 mod admit;
 pub(crate) mod append;
+pub(crate) mod append_batch;
 pub(crate) mod ban_scan;
 pub(crate) mod change;
 pub(crate) mod changes;

@@ -255,6 +255,10 @@ impl RecoveryScan {
     pub fn add_command(&mut self, command: &[u8]) -> Result<(), DecodeError> {
         let sent_ms = match Command::decode(command)? {
             Command::Message(MessageCommand::Append(message)) => message.proposed_ms,
+            Command::AppendBatch(batch) => {
+                let times = batch.0.iter().map(|hashed| hashed.message.proposed_ms);
+                times.max().unwrap_or(0)
+            }
             Command::Message(MessageCommand::Change(change)) => change.proposed_ms,
             Command::Message(MessageCommand::Rewritten(rewritten)) => rewritten.proposed_ms(),
             Command::Events(EventsCommand::Record(record)) if matches!(record.cause, Cause::Message(_)) => {

@@ -18,6 +18,9 @@ use crate::codec::{self, DecodeError};
 /// The version written before every reply.
 const VERSION: u8 = 1;
 
+/// In place of the version, precedes the list of replies to a batch.
+const LIST: u8 = 0x81;
+
 /// The result of one command, for its proposer. "To `X`" on a variant means that it is a reply to the command `X`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
@@ -189,6 +192,22 @@ impl Reply {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (_, rest) = codec::split_version(&[VERSION], bytes)?;
         codec::decode(rest, ClusterVersion::NEWEST)
+    }
+
+    pub(crate) fn encode_all(replies: &[Self]) -> Bytes {
+        match replies {
+            [only] => only.encode(),
+            _ => encoding::encode(&[LIST], replies, ClusterVersion::NEWEST),
+        }
+    }
+
+    /// Reads the replies to a batch of messages, or the only one to another command.
+    #[doc(hidden)]
+    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, DecodeError> {
+        match bytes.strip_prefix(&[LIST]) {
+            Some(list) => codec::decode(list, ClusterVersion::NEWEST),
+            None => Self::decode(bytes).map(|only| vec![only]),
+        }
     }
 }
 

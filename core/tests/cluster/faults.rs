@@ -240,13 +240,13 @@ async fn a_node_with_a_full_store_reports_it_and_acknowledges_nothing() {
         }
     }
     assert_eq!(acked, 80);
-    let status = cluster.node(2).status();
-    let failed = status
-        .shards
-        .iter()
-        .find(|status| status.shard == hall.shard)
-        .unwrap();
-    assert!(failed.failed.is_some(), "{status:?}");
+    until("the next checkpoint fails the store", || {
+        let shards = cluster.node(2).status().shards;
+        shards
+            .iter()
+            .any(|status| status.shard == hall.shard && status.failed.is_some())
+    })
+    .await;
     let refusal = edge.ask_node(2, &append(&hall, &grant, 81, "message 81")).await;
     let Some(Err(Refusal::Code { code, text })) = refusal else {
         panic!("{refusal:?}")

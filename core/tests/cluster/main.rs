@@ -4,6 +4,7 @@
 mod access;
 mod arrivals;
 mod basics;
+mod batches;
 mod cold_reads;
 mod deletion;
 mod devices;

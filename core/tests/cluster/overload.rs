@@ -46,6 +46,7 @@ async fn an_expired_request_is_refused_without_being_executed() {
         let call = work::send(
             &client,
             request,
+            None,
             Instant::now() + Duration::from_secs(seconds),
             None,
         )
@@ -59,7 +60,7 @@ async fn an_expired_request_is_refused_without_being_executed() {
 /// Sends a request that must wait in a full queue for as long as an admitted one may.
 async fn send_with_deadline(client: RpcClient, request: Request) -> Option<ReplyResult> {
     let (began, request) = (Instant::now(), request.encode(client.version()).unwrap());
-    let call = work::send(&client, request, began + Duration::from_secs(60), None).await;
+    let call = work::send(&client, request, None, began + Duration::from_secs(60), None).await;
     let answer = call.unwrap().response().await.unwrap();
     assert!(
         began.elapsed() >= Duration::from_millis(750),

@@ -1,5 +1,6 @@
 //! Catching up from a retained log, and refilling a replica by snapshot: the log hold, its bound, the receiver's slot and the throttle.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,15 +132,16 @@ impl Town {
     }
 }
 
-/// Sends small messages at a rate, for ever.
-async fn load(edge: TestPeer, hall: ChannelInfo, grant: Grant, per_second: u32) {
-    let (edge, hall, grant) = (&edge, &hall, &grant);
+/// Sends messages at a rate, for ever, and counts the acks. Compaction sees batches by segments, so a hundred messages nearly fill one.
+async fn load(edge: TestPeer, hall: ChannelInfo, grant: Grant, per_second: u32, acked: &Cell<u64>) {
+    let (edge, hall, grant, body) = (&edge, &hall, &grant, &"hello".repeat(400));
     let sender = |number: u32| async move {
         let mut ticks = interval(Duration::from_secs(1) * SENDERS / per_second);
         for count in 0..u64::from(u32::MAX) {
             ticks.tick().await;
             let id = (u64::from(number) << 32) + count;
-            edge.append(hall, grant, id, "hello").await.unwrap();
+            edge.append(hall, grant, id, body).await.unwrap();
+            acked.update(|acked| acked + 1);
         }
     };
     join_all((1..=SENDERS).map(sender)).await;
@@ -158,9 +160,10 @@ async fn every_replica_keeps_its_log_until_an_absent_member_has_caught_up() {
     town.cluster.settled(town.hall.shard).await;
     town.cluster.kill(ABSENT).await;
     let left = town.applied();
-    // More than `log_keep` and a few snapshots.
-    let batches = (0..50).map(|sender| sender * 50 + 1..=sender * 50 + 50);
-    join_all(batches.map(|ids| town.edge.append_numbered(&town.hall, &town.grant, ids))).await;
+    // One entry each: more than `log_keep` and a few snapshots.
+    town.edge
+        .append_numbered(&town.hall, &town.grant, 1..=2_500)
+        .await;
 
     // The next leader has neither replicated to the member nor any memory of its position.
     town.cluster.kill(SUCCESSOR).await;
@@ -192,11 +195,18 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
         settings.storage.snapshot_bytes_per_second = throttle;
     })
     .await;
-    let load = load(town.edge.clone(), town.hall.clone(), town.grant.clone(), rate);
+    let acked = Cell::new(0);
+    let load = load(
+        town.edge.clone(),
+        town.hall.clone(),
+        town.grant.clone(),
+        rate,
+        &acked,
+    );
     let refill = async {
         town.purged(LEADER, town.applied()).await;
         town.empty().await;
-        let (began, before) = (Instant::now(), town.applied());
+        let (began, before) = (Instant::now(), acked.get());
         let transfer_time = Duration::from_millis(megabytes * 1_000_000_000 / throttle);
         let node = town.cluster.node(EMPTIED);
         let observe = node.observe_address().unwrap();
@@ -218,13 +228,13 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
             began.elapsed() > transfer_time * 9 / 10,
             "the transfer is throttled"
         );
-        assert!(town.applied() > before + 2 * every, "the shard was busy");
+        assert!(acked.get() > before + 2 * every, "the shard was busy");
         let snapshot = town.progress(EMPTIED).installed;
         // The hold has ended, and without the third node a commit needs the refilled one's vote.
-        town.purged(LEADER, town.applied() - every).await;
+        town.purged(LEADER, town.applied()).await;
         town.cluster.kill(1).await;
-        let applied = town.applied();
-        until("the shard commits", || town.applied() > applied + every).await;
+        let before = acked.get();
+        until("the shard commits", || acked.get() > before + every).await;
         assert_eq!(town.progress(EMPTIED).installed, snapshot, "a second snapshot");
     };
     tokio::select! {

@@ -194,7 +194,10 @@ impl Upstream {
             .encode(client.version())
             .map_err(|_| AttemptError::Unsupported)?;
         let call = match progress.work.take() {
-            Some((ticket, deadline)) => work::send(&client, payload, deadline, Some(ticket)).await,
+            Some((ticket, deadline)) => {
+                let batch = request.batch_shard().map(|shard| shard.0);
+                work::send(&client, payload, batch, deadline, Some(ticket)).await
+            }
             None => client.send(payload).await,
         };
         call.map_err(|error| unsent(format!("core node {node}: {error}")))

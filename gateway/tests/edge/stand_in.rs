@@ -1115,7 +1115,9 @@ async fn serve(state: Arc<State>, node: NodeId, connection: ClusterConnection) {
                 }
             };
             let _ = match kind {
-                cluster::WORK_LANE => throng_transport::work::serve(writer, reader, handler, 64).await,
+                cluster::WORK_LANE => {
+                    throng_transport::work::serve(writer, reader, handler, &|_| None, 64).await
+                }
                 _ => serve_rpc(writer, reader, handler, 64).await,
             };
         });

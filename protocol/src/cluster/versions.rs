@@ -7,10 +7,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::push::{PushReply, Skip};
-use super::{ClusterDecodeError, FeedEvent, Refusal, Reply, ReplyResult, Request, wire8};
+use super::{
+    ClusterDecodeError, FeedEvent, Refusal, Reply, ReplyResult, Request, ShardRequest, StoredOptions, wire8,
+};
 use crate::cluster::encoding;
 use crate::model::ClusterVersion;
 use crate::model::code::Code;
+use crate::model::ids::ShardId;
 
 /// The version of release `f3a9132`. It called its messages "wire 8" but offered this number.
 pub const FIRST_VERSION: u16 = 1;
@@ -88,6 +91,22 @@ impl Request {
     /// The first wire version that can carry the request.
     pub fn since(&self) -> u16 {
         self.spec().since
+    }
+
+    /// The shard, if this is a message that may share a request and a log entry with others for that shard.
+    #[doc(hidden)]
+    pub fn batch_shard(&self) -> Option<ShardId> {
+        let Self::Shard {
+            shard,
+            request: ShardRequest::Append(append),
+        } = self
+        else {
+            return None;
+        };
+        let options = append.qualities.as_deref();
+        options
+            .is_none_or(StoredOptions::is_self_contained)
+            .then_some(*shard)
     }
 
     /// Encodes the request for a connection of wire `version`, unless that version lacks it.

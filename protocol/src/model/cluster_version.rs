@@ -181,6 +181,8 @@ gates! {
     indexes_users: V5;
     /// Whether channels are queued by the time of their next retention pass.
     schedules_retention: V5;
+    /// Whether messages share log entries, and carry their idempotency hashes.
+    batches_messages: V5;
 }
 
 impl fmt::Display for ClusterVersion {

@@ -141,6 +141,14 @@ impl From<Change> for StoredChange {
 }
 
 impl StoredOptions {
+    /// Whether they refer to no other message, no user and no file.
+    #[doc(hidden)]
+    pub fn is_self_contained(&self) -> bool {
+        let options = &self.said;
+        let has_users = !options.mentions.is_empty() || !options.targets.is_empty();
+        !has_users && options.quote.is_none() && self.thread.is_none() && self.attachments.is_empty()
+    }
+
     /// The quote with its original's shard, if the message has one.
     pub fn quote(&self) -> Option<StoredQuote> {
         let input = self.said.quote.clone()?;

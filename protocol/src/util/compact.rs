@@ -49,6 +49,10 @@ impl Flavor for Buffer {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        // Most numbers have one byte, which is not worth a call of `memcpy`.
+        if let [byte] = bytes {
+            return self.try_push(*byte);
+        }
         if bytes.len() > self.0.capacity() - self.0.len() {
             // After an exact fit, the next field would copy a large body into a buffer of twice its size.
             self.0.reserve(bytes.len() + INITIAL_CAPACITY);

@@ -1,5 +1,6 @@
 //! A semaphore with fair queuing: the asynchronous front of [`throng_protocol::fair`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,6 +20,35 @@ pub struct FairGate {
 pub struct Permit<'a> {
     gate: &'a FairGate,
     slot: Slot,
+}
+
+/// The admissions of requests that did not have to wait, which end when this is dropped.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Permits {
+    gate: Arc<FairGate>,
+    slots: Vec<Slot>,
+}
+
+impl Permits {
+    pub fn new(gate: Arc<FairGate>) -> Self {
+        let slots = Vec::new();
+        Self { gate, slots }
+    }
+
+    /// Admits another request, unless it would have to wait.
+    pub fn try_add(&mut self, cost: usize) -> bool {
+        let slot = self.gate.scheduler.lock().try_admit(cost);
+        slot.map(|slot| self.slots.push(slot)).is_some()
+    }
+}
+
+impl Drop for Permits {
+    fn drop(&mut self) {
+        self.slots
+            .drain(..)
+            .for_each(|slot| self.gate.release(slot, None));
+    }
 }
 
 impl FairGate {

@@ -118,7 +118,7 @@ pub use cluster::{
     PathStats,
 };
 #[cfg(feature = "server")]
-pub use fair_gate::{FairGate, Permit};
+pub use fair_gate::{FairGate, Permit, Permits};
 pub use framing::{FrameReadError, FrameReader, FrameWriter, Step};
 #[cfg(feature = "server")]
 pub use hedge::hedge;

@@ -4,6 +4,8 @@
 //! payload`. Nothing is retried. Losing the lane fails every pending call, and the caller must determine
 //! whether a request took effect.
 
+pub(crate) mod batch;
+
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
@@ -20,6 +22,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{self, JoinError, JoinSet};
 use tokio::time::Instant;
 
+use self::batch::{Batches, Call, Joint};
 use crate::cluster::Chunks;
 use crate::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use crate::settings::CLUSTER_FRAME_BYTES_MAX;
@@ -109,8 +112,11 @@ struct Waiter {
     _permit: OwnedSemaphorePermit,
 }
 
+/// A request that waits for the writer: its id, its header, its payload, and the key of the batch that it may join.
+type Queued = (u64, Header, Bytes, Option<u32>);
+
 struct Shared {
-    queue: mpsc::Sender<(u64, Header, Bytes)>,
+    queue: mpsc::Sender<Queued>,
     permits: Arc<Semaphore>,
     opened: Instant,
     next: AtomicU64,
@@ -179,13 +185,14 @@ impl RpcClient {
 
     /// Queues a request. Cancel-safe.
     pub async fn send(&self, payload: Bytes) -> Result<PendingCall, RpcError> {
-        self.send_with(Header::default(), payload, None).await
+        self.send_with(Header::default(), payload, None, None).await
     }
 
     pub(crate) async fn send_with(
         &self,
         header: Header,
         payload: Bytes,
+        batch: Option<u32>,
         hook: Option<ResponseHook>,
     ) -> Result<PendingCall, RpcError> {
         let bytes = header.length + payload.len();
@@ -210,7 +217,8 @@ impl RpcClient {
             .as_mut()
             .ok_or(RpcError::Lost)?
             .insert(id, waiter);
-        slot.send((id, header, payload));
+        let batch = batch.filter(|_| bytes <= batch::PAYLOAD_BYTES_MAX);
+        slot.send((id, header, payload, batch));
         Ok(PendingCall {
             client: self.clone(),
             response,
@@ -273,18 +281,19 @@ async fn yield_now() {
     .await;
 }
 
-async fn write_requests(
-    shared: Arc<Shared>,
-    mut writer: LaneWriter,
-    mut queued: mpsc::Receiver<(u64, Header, Bytes)>,
-) {
+async fn write_requests(shared: Arc<Shared>, mut writer: LaneWriter, mut queued: mpsc::Receiver<Queued>) {
     while let Some(first) = queued.recv().await {
         // Let other ready callers enqueue first, so that their requests share the packet.
         yield_now().await;
         let mut chunks = Chunks::default();
+        let mut push = |(header, payload): (Header, Bytes)| {
+            let pushed = chunks.push(header.bytes(), &payload);
+            pushed.expect("invariant: `send_with` has checked the size");
+        };
+        let mut batches = Batches::default();
         let mut bytes = 0;
         let mut next = Some(first);
-        while let Some((id, header, payload)) = next {
+        while let Some((id, header, payload, batch)) = next {
             // Skip requests whose callers have given up.
             let is_awaited = shared
                 .waiting
@@ -294,9 +303,11 @@ async fn write_requests(
                 .is_some_and(|waiter| !waiter.caller.is_closed());
             if is_awaited {
                 bytes += payload.len();
-                chunks
-                    .push(header.prepend(id.to_be_bytes()).bytes(), &payload)
-                    .expect("invariant: `send_with` has checked the size");
+                let header = header.prepend(id.to_be_bytes());
+                match batch {
+                    Some(key) => batches.add(key, header, payload).into_iter().for_each(&mut push),
+                    None => push((header, payload)),
+                }
             } else {
                 shared.remove(id);
             }
@@ -306,6 +317,7 @@ async fn write_requests(
                 None
             };
         }
+        batches.finish().for_each(push);
         if writer.write_chunks(chunks).await.is_err() {
             break;
         }
@@ -336,6 +348,15 @@ async fn read_responses(shared: Arc<Shared>, mut reader: LaneReader) {
     shared.mark_lost();
 }
 
+/// The requests in a frame of a calling lane, for tests.
+#[doc(hidden)]
+pub fn requests_of(mut frame: Bytes) -> Vec<Bytes> {
+    let batch = (frame.try_get_u64() == Ok(batch::MARKER)).then(|| batch::split(frame.clone()));
+    batch.flatten().map_or(vec![frame], |calls| {
+        calls.into_iter().map(|(_, request)| request).collect()
+    })
+}
+
 /// Why serving a lane ended before the caller finished it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServeError {
@@ -345,7 +366,7 @@ pub enum ServeError {
     /// A response could not be written.
     #[error(transparent)]
     Write(#[from] LaneWriteError),
-    /// A request without a correlation id.
+    /// A request without a correlation id, or a malformed batch.
     #[error("a request of {0} bytes has no correlation id")]
     Malformed(usize),
 }
@@ -365,13 +386,15 @@ where
     F: Future<Output = Bytes> + Send + 'static,
 {
     let handler = move |request| handler(request).map(|response| (Header::default(), response));
-    serve_with_headers(writer, reader, handler, max_concurrent).await
+    serve_with_headers(writer, reader, handler, &|_| None, max_concurrent).await
 }
 
+/// `join` removes those requests from a batch that it handles together.
 pub(crate) async fn serve_with_headers<H, F>(
     mut writer: LaneWriter,
     mut reader: LaneReader,
     handler: H,
+    join: &(dyn Fn(&mut Vec<Call>) -> Option<Joint> + Sync),
     max_concurrent: usize,
 ) -> Result<(), ServeError>
 where
@@ -383,12 +406,25 @@ where
     let mut started = 0;
     loop {
         tokio::select! {
-            frame = reader.next(), if reading && running.tasks.len() < max_concurrent.max(1) => match frame? {
+            frame = reader.next(), if reading && running.calls < max_concurrent.max(1) => match frame? {
                 Some(mut frame) if frame.len() >= ID_BYTES => {
                     let id = frame.get_u64();
-                    running.start(id, handler(frame));
-                    started = (started + 1) % STARTS_PER_POLL;
-                    if started == 0 {
+                    if id == batch::MARKER {
+                        let malformed = ServeError::Malformed(frame.len());
+                        let mut calls = batch::split(frame).ok_or(malformed)?;
+                        started += calls.len();
+                        if let Some(Joint { ids, responses }) = join(&mut calls) {
+                            running.start(PerCall::Many(ids), responses.map(PerCall::Many));
+                        }
+                        for (id, request) in calls {
+                            running.start(PerCall::One(id), handler(request).map(PerCall::One));
+                        }
+                    } else {
+                        running.start(PerCall::One(id), handler(frame).map(PerCall::One));
+                        started += 1;
+                    }
+                    if started >= STARTS_PER_POLL {
+                        started = 0;
                         yield_now().await;
                     }
                 }
@@ -402,7 +438,7 @@ where
                 let mut chunks = Chunks::default();
                 let (mut bytes, mut next) = (0, Some(first));
                 while let Some(done) = next {
-                    bytes += running.push_response(done, &mut chunks)?;
+                    bytes += running.push_responses(done, &mut chunks)?;
                     next = if bytes < BATCH_BYTES { running.tasks.try_join_next_with_id() } else { None };
                 }
                 writer.write_chunks(chunks).await?;
@@ -415,55 +451,75 @@ where
     }
 }
 
+/// One value for each call that a task handles.
+enum PerCall<T> {
+    One(T),
+    Many(Vec<T>),
+}
+
+impl<T> PerCall<T> {
+    fn as_slice(&self) -> &[T] {
+        match self {
+            Self::One(value) => std::slice::from_ref(value),
+            Self::Many(values) => values,
+        }
+    }
+}
+
+type Responses = PerCall<(Header, Bytes)>;
+
 /// The running handlers.
 #[derive(Default)]
 struct Running {
-    tasks: JoinSet<(Header, Bytes)>,
-    /// The correlation id of each task, kept here because a task that panics returns nothing.
-    ids: FxHashMap<task::Id, u64>,
+    tasks: JoinSet<Responses>,
+    /// The correlation ids of each task, kept here because a task that panics returns nothing.
+    ids: FxHashMap<task::Id, PerCall<u64>>,
+    /// The number of those ids.
+    calls: usize,
 }
 
 impl Running {
-    fn start(&mut self, id: u64, response: impl Future<Output = (Header, Bytes)> + Send + 'static) {
-        let task = self.tasks.spawn(response);
-        self.ids.insert(task.id(), id);
+    fn start(&mut self, ids: PerCall<u64>, responses: impl Future<Output = Responses> + Send + 'static) {
+        let task = self.tasks.spawn(responses);
+        self.calls += ids.as_slice().len();
+        self.ids.insert(task.id(), ids);
     }
 
-    /// Appends a finished handler's response to a batch, and returns the payload size.
-    fn push_response(
+    /// Appends the responses of a finished task to a write, and returns the size of their payloads.
+    fn push_responses(
         &mut self,
-        done: Result<(task::Id, (Header, Bytes)), JoinError>,
+        done: Result<(task::Id, Responses), JoinError>,
         chunks: &mut Chunks,
     ) -> Result<usize, LaneWriteError> {
-        let (task, response) = match done {
-            Ok((task, response)) => (task, Ok(response)),
-            Err(error) => (error.id(), Err(error.to_string())),
+        let (task, responses) = match &done {
+            Ok((task, responses)) => (*task, responses.as_slice()),
+            Err(error) => (error.id(), &[][..]),
         };
-        let Some(id) = self.ids.remove(&task) else {
+        let Some(ids) = self.ids.remove(&task) else {
             return Ok(0);
         };
-        let response = match response {
-            Ok((header, response)) if header.length + response.len() > RPC_PAYLOAD_BYTES_MAX => {
-                Err(format!("{} bytes", response.len()))
+        self.calls -= ids.as_slice().len();
+        let mut bytes = 0;
+        for (index, id) in ids.as_slice().iter().enumerate() {
+            let response = responses
+                .get(index)
+                .filter(|(header, payload)| header.length + payload.len() <= RPC_PAYLOAD_BYTES_MAX);
+            let failed = (Header::default(), Bytes::new());
+            let (status, (header, payload)) =
+                response.map_or((STATUS_FAILED, &failed), |response| (STATUS_OK, response));
+            if status == STATUS_FAILED {
+                let panic = done.as_ref().err().map(tracing::field::display);
+                tracing::error!(
+                    reason = panic,
+                    "a request handler panicked or returned an oversized response"
+                );
             }
-            response => response,
-        };
-        let status = if response.is_ok() {
-            STATUS_OK
-        } else {
-            STATUS_FAILED
-        };
-        let (header, response) = response.unwrap_or_else(|reason| {
-            tracing::error!(
-                reason,
-                "a request handler panicked or returned an oversized response"
-            );
-            (Header::default(), Bytes::new())
-        });
-        chunks.push(
-            header.prepend([status]).prepend(id.to_be_bytes()).bytes(),
-            &response,
-        )?;
-        Ok(response.len())
+            chunks.push(
+                header.prepend([status]).prepend(id.to_be_bytes()).bytes(),
+                payload,
+            )?;
+            bytes += payload.len();
+        }
+        Ok(bytes)
     }
 }

@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use throng_protocol::cluster::WORK_SINCE;
 use tokio::time::Instant;
 
 use crate::adaptive_gate::{Feedback, Ticket};
 use crate::cluster::{LaneReader, LaneWriter};
+use crate::rpc::batch::{Call, Joint};
 use crate::rpc::{Header, PendingCall, RpcClient, RpcError, ServeError, serve_with_headers};
 
 /// Feedback values. Lower ones are the time of [`external`] waits.
@@ -37,9 +39,11 @@ struct CurrentRequest {
 }
 
 /// Sends a request on a work lane. The ticket is held until the peer responds or the lane is lost, even if the call is dropped.
+/// Requests with the same `batch` key that are queued in one turn of the runtime travel as one frame.
 pub async fn send(
     client: &RpcClient,
     payload: Bytes,
+    batch: Option<u32>,
     deadline: Instant,
     ticket: Option<Ticket>,
 ) -> Result<PendingCall, RpcError> {
@@ -61,15 +65,31 @@ pub async fn send(
         }
     };
     client
-        .send_with(header, payload, Some(Box::new(on_response)))
+        .send_with(
+            header,
+            payload,
+            batch.filter(|_| has_headers),
+            Some(Box::new(on_response)),
+        )
         .await
 }
 
-/// Like [`crate::serve_rpc`], for a work lane. A handler should refuse its request once no time is [`remaining`].
+/// Handles some of the requests of one batch together.
+pub trait BatchHandler: Send {
+    /// Returns whether it takes the request. Otherwise the request is handled on its own.
+    fn add(&mut self, request: &Bytes) -> bool;
+
+    /// The responses to the requests that it has taken, in order.
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Vec<(Bytes, Feedback)>>;
+}
+
+/// Like [`crate::serve_rpc`], for a work lane. A handler should refuse its request once no time is [`remaining`]. `start_batch` gets
+/// the last request of each batch.
 pub async fn serve<H, F>(
     writer: LaneWriter,
     reader: LaneReader,
     handler: H,
+    start_batch: &(dyn Fn(&Bytes) -> Option<Box<dyn BatchHandler>> + Sync),
     max_concurrent: usize,
 ) -> Result<(), ServeError>
 where
@@ -77,14 +97,30 @@ where
     F: Future<Output = Bytes> + Send + 'static,
 {
     let transit = Mutex::new(Transit::new(Instant::now()));
+    let join = |calls: &mut Vec<Call>| {
+        let now = Instant::now();
+        let unexpired =
+            |mut request: Bytes| (transit.lock().take_deadline(&mut request, now) > now).then_some(request);
+        let mut batch = start_batch(&unexpired(calls.last()?.1.clone())?)?;
+        let is_taken =
+            |(_, request): &mut Call| unexpired(request.clone()).is_some_and(|request| batch.add(&request));
+        let ids: Vec<u64> = calls.extract_if(.., is_taken).map(|(id, _)| id).collect();
+        let with_headers = |responses: Vec<_>| responses.into_iter().map(with_feedback).collect();
+        (!ids.is_empty()).then(|| Joint {
+            ids,
+            responses: batch.finish().map(with_headers).boxed(),
+        })
+    };
+    let transit = &transit;
     let handler = move |mut request: Bytes| {
         let current = CurrentRequest {
             deadline: transit.lock().take_deadline(&mut request, Instant::now()),
             feedback: Cell::new(Feedback::SERVED),
         };
-        CURRENT.scope(current, handler(request).map(with_feedback))
+        let finish = |response| with_feedback((response, current_feedback()));
+        CURRENT.scope(current, handler(request).map(finish))
     };
-    serve_with_headers(writer, reader, handler, max_concurrent).await
+    serve_with_headers(writer, reader, handler, &join, max_concurrent).await
 }
 
 /// The time for which the caller of the current request still waits; `None` if the task handles no request with a deadline.
@@ -115,8 +151,12 @@ impl Drop for ExternalWait {
     }
 }
 
-fn with_feedback(response: Bytes) -> (Header, Bytes) {
-    let feedback = match CURRENT.with(|request| request.feedback.get()) {
+fn current_feedback() -> Feedback {
+    CURRENT.with(|request| request.feedback.get())
+}
+
+fn with_feedback((response, feedback): (Bytes, Feedback)) -> (Header, Bytes) {
+    let feedback = match feedback {
         Feedback::Served { external } => {
             u16::try_from(millis(external)).map_or(INCONCLUSIVE, |ms| ms.min(INCONCLUSIVE))
         }
@@ -225,7 +265,7 @@ mod tests {
             let handler = async {
                 external(tokio::time::advance(waited)).await;
                 reported.into_iter().for_each(report);
-                with_feedback(Bytes::new())
+                with_feedback((Bytes::new(), current_feedback()))
             };
             let mut response = Bytes::copy_from_slice(CURRENT.scope(current, handler).await.0.bytes());
             assert_eq!(response[..], header);

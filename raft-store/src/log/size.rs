@@ -1,17 +1,24 @@
-//! The approximate size of a Raft log in bytes, by segments, for compaction.
+//! The approximate size of a Raft log in bytes and in commands, by segments, for compaction.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::ids::ShardId;
+use throng_state::command::AppendBatch;
+use tokio::sync::Notify;
 
 use super::Inner;
+use crate::raft::entry;
 use crate::store::metrics::StoreSpace;
+use crate::store::record::RECORD_HEADER_BYTES;
 use crate::store::{Limit, Store, StoreFailure, Table, keys};
 
-/// The bytes after which a segment is closed: the granularity of compaction by size, at 16 bytes of memory each.
+/// The bytes after which a segment is closed: the granularity of compaction by size, at 24 bytes of memory each.
 const SEGMENT_BYTES: usize = 256 * 1024;
+
+/// The newest entries from which their weight is estimated.
+const WEIGHED_ENTRIES: usize = 32;
 
 /// Reads the size of a shard's log. Unlike a [`LogReader`](super::LogReader), it does not keep the store open.
 #[derive(Clone)]
@@ -39,6 +46,34 @@ impl LogSize {
         self.log.lock().segments.bytes_after(index) as u64
     }
 
+    /// The commands by which the entries `after + 1..=through` exceed one each, rounded down to whole segments.
+    #[doc(hidden)]
+    pub fn batched_commands(&self, after: u64, through: u64) -> u64 {
+        self.log.lock().segments.batched_commands(after, through)
+    }
+
+    /// An index after which the entries up to `through` have at least this many commands; 0 if none is known.
+    #[doc(hidden)]
+    pub fn before_commands(&self, through: u64, commands: u64) -> u64 {
+        self.log.lock().segments.before_commands(through, commands)
+    }
+
+    /// The work of a recent entry, relative to that of a lone message. A further message of a batch takes about an eighth of that.
+    #[doc(hidden)]
+    pub fn entry_weight(&self) -> u64 {
+        let log = self.log.lock();
+        let recent = log.tail.iter().rev().take(WEIGHED_ENTRIES);
+        let batched: u64 = recent.map(|tail| batched(entry::command(&tail.entry))).sum();
+        1 + batched / (8 * WEIGHED_ENTRIES as u64)
+    }
+
+    /// Waits until the log has grown by a segment with batches, since the last call returned.
+    #[doc(hidden)]
+    pub async fn grown_by_batches(&self) {
+        let grown = Arc::clone(&self.log.lock().segments.grown);
+        grown.notified().await;
+    }
+
     /// The space of the store that holds the log; `None` if it has no file.
     #[doc(hidden)]
     pub fn store_space(&self) -> Option<StoreSpace> {
@@ -46,13 +81,27 @@ impl LogSize {
     }
 }
 
+/// The commands by which an entry exceeds one.
+fn batched(command: &[u8]) -> u64 {
+    AppendBatch::count(command).min(command.len()).saturating_sub(1) as u64
+}
+
 /// The sizes of consecutive runs of entries.
 #[derive(Debug, Default)]
 pub(super) struct Segments {
-    /// The last index and the bytes of each closed segment, oldest first. Purges bound their number.
-    closed: VecDeque<(u64, usize)>,
-    /// The bytes after the last closed segment.
-    open: usize,
+    /// Oldest first. Purges bound their number.
+    closed: VecDeque<Segment>,
+    /// The entries after the last closed segment.
+    open: Segment,
+    grown: Arc<Notify>,
+}
+
+#[derive(Debug, Default)]
+struct Segment {
+    last: u64,
+    bytes: usize,
+    /// The commands by which its entries exceed one each.
+    batched: u64,
 }
 
 impl Segments {
@@ -70,43 +119,71 @@ impl Segments {
             };
             from = keys::successor(last);
             for (key, record) in &page {
-                segments.add(next, key.len() + record.len());
+                let command = record
+                    .get(RECORD_HEADER_BYTES + entry::HEADER_BYTES..)
+                    .unwrap_or_default();
+                segments.add(next, key.len() + record.len(), command);
                 next += 1;
             }
         }
     }
 
     /// Counts an appended entry.
-    pub fn add(&mut self, index: u64, bytes: usize) {
-        self.open += bytes;
-        if self.open >= SEGMENT_BYTES {
-            self.closed.push_back((index, std::mem::take(&mut self.open)));
+    pub fn add(&mut self, index: u64, bytes: usize, command: &[u8]) {
+        self.open.last = index;
+        self.open.bytes += bytes;
+        self.open.batched += batched(command);
+        if self.open.bytes >= SEGMENT_BYTES {
+            if self.open.batched > 0 {
+                self.grown.notify_one();
+            }
+            self.closed.push_back(std::mem::take(&mut self.open));
         }
     }
 
     /// Drops the segments that end at `index` or before.
     pub fn purge(&mut self, index: u64) {
-        let purged = self.closed.partition_point(|(last, _)| *last <= index);
-        self.closed.drain(..purged);
+        self.closed.drain(..self.count_through(index));
     }
 
     /// Drops the segments that reach `index`.
     pub fn truncate(&mut self, index: u64) {
-        let retained = self.closed.partition_point(|(last, _)| *last < index);
+        let retained = self.closed.partition_point(|segment| segment.last < index);
         self.closed.truncate(retained);
     }
 
+    fn count_through(&self, index: u64) -> usize {
+        self.closed.partition_point(|segment| segment.last <= index)
+    }
+
     fn bytes_after(&self, index: u64) -> usize {
-        let later = self.closed.iter().rev().take_while(|(last, _)| *last > index);
-        self.open + later.map(|(_, bytes)| bytes).sum::<usize>()
+        let later = self.closed.range(self.count_through(index)..);
+        self.open.bytes + later.map(|segment| segment.bytes).sum::<usize>()
     }
 
     fn excess(&self, limit: usize) -> Option<u64> {
-        let mut bytes = self.open;
-        self.closed.iter().rev().find_map(|(last, segment)| {
-            bytes += segment;
-            (bytes > limit).then_some(*last)
+        let mut bytes = self.open.bytes;
+        self.closed.iter().rev().find_map(|segment| {
+            bytes += segment.bytes;
+            (bytes > limit).then_some(segment.last)
         })
+    }
+
+    fn batched_commands(&self, after: u64, through: u64) -> u64 {
+        let whole = self.closed.range(self.count_through(after)..).skip(1);
+        let within = whole.take_while(|segment| segment.last <= through);
+        within.map(|segment| segment.batched).sum()
+    }
+
+    fn before_commands(&self, through: u64, commands: u64) -> u64 {
+        let mut batched = 0;
+        for segment in self.closed.range(..self.count_through(through)).rev() {
+            if through - segment.last + batched >= commands {
+                return segment.last;
+            }
+            batched += segment.batched;
+        }
+        0
     }
 }
 
@@ -118,7 +195,7 @@ mod tests {
     fn the_oldest_segments_are_the_excess_until_they_are_purged() {
         let mut segments = Segments::default();
         for index in 1..=9 {
-            segments.add(index, SEGMENT_BYTES / 2);
+            segments.add(index, SEGMENT_BYTES / 2, &[]);
         }
         assert_eq!(segments.excess(5 * SEGMENT_BYTES), None);
         assert_eq!(segments.excess(2 * SEGMENT_BYTES), Some(6));

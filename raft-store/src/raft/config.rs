@@ -106,7 +106,7 @@ pub fn raft_config(timing: ShardTiming) -> Result<Arc<Config>, ConfigError> {
         enable_leader_restore: Some(false),
         // A follower's log that went backwards means a broken disk, and must not be accepted.
         allow_log_reversion: Some(false),
-        // 512 entries of 300 bytes keep an append well below a megabyte; the log reader bounds the bytes.
+        // For lone messages. The log reader bounds the bytes of larger entries.
         max_payload_entries: 512,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(timing.snapshot_every),
         max_in_snapshot_log_to_keep: timing.log_keep,

@@ -75,6 +75,14 @@ pub(crate) fn level(entry: &Entry) -> ClusterVersion {
     }
 }
 
+/// The entry's command; empty if it has none.
+pub(crate) fn command(entry: &Entry) -> &[u8] {
+    match &entry.payload {
+        EntryPayload::Normal(command) => &command.0,
+        EntryPayload::Blank | EntryPayload::Membership(_) => &[],
+    }
+}
+
 /// The approximate size of an entry's payload in memory.
 pub(crate) fn payload_bytes(entry: &Entry) -> usize {
     match &entry.payload {

@@ -36,6 +36,9 @@ use crate::store::{Batch, Reads, flush, submit_and_wait};
 /// The maximum number of entries applied before yielding to other tasks and to readers of the state: about a millisecond of work.
 const APPLY_CHUNK: usize = 64;
 
+/// The written records after which a chunk ends early, because its entries are batches.
+const APPLY_CHUNK_RECORDS: u64 = 1_024;
+
 /// A side effect of an applied entry, for the [`Observer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
@@ -95,6 +98,8 @@ impl std::fmt::Debug for StateMachine {
 struct ApplyPass {
     notices: Vec<Notice>,
     entries: usize,
+    /// The records that they have written.
+    written: u64,
     /// The index of the last one.
     index: u64,
     buffered: BufferStatus,
@@ -113,7 +118,7 @@ impl StateMachine {
         }
     }
 
-    /// Applies entries in memory. Stops at the first error, and before the first entry that needs the disk. `evaluated` is the result
+    /// Applies entries in memory. Stops at the first error, at the end of a chunk, and before the first entry that needs the disk. `evaluated` is the result
     /// of [`Self::evaluate_cold`] for the first entry.
     fn apply_all(
         &mut self,
@@ -130,6 +135,7 @@ impl StateMachine {
         let read = state.store.read(&mut |reads| {
             let reads = FailureTrackingReads::new(reads);
             while applied.is_ok()
+                && pass.written < APPLY_CHUNK_RECORDS
                 && let Some(next) = entries.pop_front()
             {
                 let (entry, responder) = match state.health.check_io().and(next) {
@@ -173,7 +179,7 @@ impl StateMachine {
             cache: RefCell::new(&mut self.cache),
         };
         let index = entry.log_id.index;
-        let effects = throng_state::apply_within(&self.bounds, self.state.plane, &view, index, &command.0);
+        let effects = throng_state::apply_shared(&self.bounds, self.state.plane, &view, index, &command.0);
         miss.get().is_none().then_some(effects)
     }
 
@@ -183,7 +189,7 @@ impl StateMachine {
         let (sender, evaluated) = oneshot::channel();
         let evaluate = move || {
             let view = PausedView(&state);
-            let _ = sender.send(throng_state::apply_within(
+            let _ = sender.send(throng_state::apply_shared(
                 &bounds,
                 state.plane,
                 &view,
@@ -214,6 +220,7 @@ impl StateMachine {
             }
         }
         self.state.store.metrics().count_written(written);
+        pass.written += written;
         let mut change = |key: &[u8], value: Option<&[u8]>| {
             self.cache.change(key, value);
             live.change(key, value);
@@ -320,10 +327,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             while !entries.is_empty() {
                 let mut pass = ApplyPass::default();
                 let applied = self.apply_all(&mut entries, evaluated.take(), &mut pass);
+                let is_long = pass.written >= APPLY_CHUNK_RECORDS;
                 // Entries that were applied before an error have been answered, so they must still be flushed.
                 self.finish(pass).await?;
                 applied?;
-                if let Some(Ok((entry, _))) = entries.front_mut()
+                if is_long {
+                    tokio::task::yield_now().await;
+                } else if let Some(Ok((entry, _))) = entries.front_mut()
                     && let EntryPayload::Normal(command) = &entry.payload
                 {
                     evaluated = Some(self.evaluate_cold(entry.log_id.index, command.0.clone()).await?);

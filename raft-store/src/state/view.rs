@@ -106,6 +106,17 @@ impl<'a> LiveView<'a> {
         self.state.health.check().map_err(ViewError)
     }
 
+    /// Begins a point lookup. Returns the overlay's value, if it has changed the key.
+    fn unflushed(&self, key: &[u8]) -> Result<Option<Option<&[u8]>>, ViewError> {
+        self.check()?;
+        self.state.store.metrics().count_read(1);
+        Ok(self.live.overlay.get(key))
+    }
+
+    fn get_stored(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        self.read(StoreLookup::point(Table::State, key), |stored| stored.get(key))
+    }
+
     /// Stored records of a range, as the state machine sees them.
     fn stored(
         &self,
@@ -179,12 +190,18 @@ impl<'a> LiveView<'a> {
 
 impl View for LiveView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
-        self.check()?;
-        self.state.store.metrics().count_read(1);
-        if let Some(unflushed) = self.live.overlay.get(key) {
-            return Ok(unflushed.map(Bytes::copy_from_slice));
+        match self.unflushed(key)? {
+            Some(unflushed) => Ok(unflushed.map(Bytes::copy_from_slice)),
+            None => self.get_stored(key),
         }
-        self.read(StoreLookup::point(Table::State, key), |stored| stored.get(key))
+    }
+
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
+        match self.unflushed(key)? {
+            Some(unflushed) => unflushed.map(visit),
+            None => self.get_stored(key)?.as_deref().map(visit),
+        };
+        Ok(())
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {

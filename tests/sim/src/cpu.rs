@@ -2,7 +2,7 @@
 //!
 //! Each request occupies the server for a fixed time before the node can read it, and the lanes take turns. The backlog therefore stays in
 //! the streams, where the node cannot see it, as with a starved process or a slow link. A request costs the same if the node then refuses
-//! or drops it. Raft, feeds and presence are free.
+//! or drops it, and if it is part of a batch. Raft, feeds and presence are free.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::{CORE_LANES, FEED_LANE, PRESENCE_LANE};
 use throng_transport::cluster::CONTROL_LANE;
 use throng_transport::link::BiStream;
+use throng_transport::rpc::requests_of;
 use throng_transport::{ReadError, RecvHalf};
 use tokio::time::{Instant, sleep_until};
 
@@ -101,7 +102,10 @@ impl Lane {
             let length = prefix.map(|prefix| LENGTH_BYTES + u32::from_be_bytes(*prefix) as usize);
             if let Some(length) = length.filter(|length| *length <= self.unread.len()) {
                 let frame = self.unread.split_to(length).freeze();
-                let end = self.cpu.enqueue(&frame);
+                let requests = requests_of(frame.slice(LENGTH_BYTES..));
+                let end = requests
+                    .iter()
+                    .fold(Instant::now(), |_, request| self.cpu.enqueue(request));
                 self.in_service = Some((frame, end));
             } else if !self.stream.read(&mut self.unread, max).await? {
                 return Ok(None);

@@ -168,7 +168,7 @@ impl AppendMessage {
             .map_or(&[], |options| options.attachments.as_slice())
     }
 
-    fn spec(&self, since: ClusterVersion) -> Spec<'_> {
+    pub(super) fn spec(&self, since: ClusterVersion) -> Spec<'_> {
         let is_reply = self
             .qualities
             .as_ref()

@@ -10,11 +10,12 @@ use throng_protocol::model::{ClusterVersion, EntryKind, GrantClaims, Permissions
 
 use super::ApplyContext;
 use super::access;
-use super::dedupe::{self, Hashes, KeyLookup};
+use super::dedupe::{self, KeyLookup};
 use super::retention::timers;
 use super::rights::{self, GrantCheck};
 use super::shard_clock::KeyTime;
 use super::unread;
+use crate::command::Hashes;
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::keys::{self, Key};
@@ -34,8 +35,8 @@ pub(super) struct EntryRequest<'a> {
     pub id: ClientMessageId,
     pub first_attempt_ms: u64,
     pub proposed_ms: u64,
-    /// The hashes over the fields that a retry must repeat.
-    pub hashes: Hashes,
+    /// The hashes over the fields that a retry must repeat. A forecast needs them only for a retry.
+    pub hashes: &'a dyn Fn() -> Hashes,
     /// The permissions that the sender needs.
     pub permission: Permissions,
     /// Whether a mute forbids the request, as it does for messages, edits and extensions.
@@ -88,7 +89,7 @@ impl EntryRequest<'_> {
         }
         let idempotency_key = keys::idempotency(channel, claims.number, self.id);
         let key_time = KeyTime::at(view, level, self.proposed_ms, ts)?;
-        match dedupe::lookup(view, &idempotency_key, &self.hashes, key_time)? {
+        match dedupe::lookup(view, &idempotency_key, self.hashes, key_time)? {
             KeyLookup::Duplicate { seq, ts } => return Ok(AdmitOutcome::Duplicate { log, seq, ts }),
             KeyLookup::Conflict { seq } => {
                 let text =
@@ -270,7 +271,7 @@ impl NextEntry {
             }
         }
         let seq = self.tail.head.next();
-        let fields = request.hashes.all;
+        let fields = (request.hashes)().all;
         let record = IdempotencyRecord {
             seq,
             ts,

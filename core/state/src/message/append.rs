@@ -11,7 +11,7 @@ use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
 use super::admit::{AdmitOutcome, EntryRequest};
 use super::{ApplyContext, dedupe, files, follow, mention, quote, thread};
-use crate::command::AppendMessage;
+use crate::command::{AppendMessage, Hashes};
 use crate::effect::Effects;
 use crate::keys;
 use crate::outcome::{EarlyExit, Outcome};
@@ -21,14 +21,14 @@ use crate::view::View;
 
 /// Appends a message. A retry gets the original ack.
 pub(super) fn append(cx: &ApplyContext<'_>, message: &AppendMessage, effects: &mut Effects) -> Outcome {
-    append_as(cx, message, None, effects)
+    append_as(cx, message, &|| dedupe::hash(message, cx.level), effects)
 }
 
-/// [`append`] under the idempotency hash of an `original`, if the message is a rewrite.
+/// [`append`] under the idempotency hashes that the leader has computed.
 pub(super) fn append_as(
     cx: &ApplyContext<'_>,
     message: &AppendMessage,
-    original: Option<[u8; 16]>,
+    hashes: &dyn Fn() -> Hashes,
     effects: &mut Effects,
 ) -> Outcome {
     let bytes = message.body.len();
@@ -37,10 +37,7 @@ pub(super) fn append_as(
         return Err(EarlyExit::refused(Code::MessageTooLarge, text));
     }
     check(message)?;
-    let mut request = entry_request(message, cx.level);
-    if let Some(original) = original {
-        request.hashes = original.into();
-    }
+    let request = entry_request(message, hashes);
     let next = match request.admit(cx.view, cx.level)? {
         AdmitOutcome::New(next) => next,
         AdmitOutcome::Duplicate { log, seq, ts } => return Ok(duplicate_ack(log.epoch, seq, ts)),
@@ -104,7 +101,7 @@ pub(super) fn append_as(
 /// The expected result of a message.
 pub(crate) fn forecast(view: &dyn View, level: ClusterVersion, message: &AppendMessage) -> Outcome<Forecast> {
     check(message)?;
-    let next = match entry_request(message, level).admit(view, level)? {
+    let next = match entry_request(message, &|| dedupe::hash(message, level)).admit(view, level)? {
         AdmitOutcome::New(next) => next,
         AdmitOutcome::Duplicate { log, seq, ts } => {
             return Ok(Forecast::Stored(duplicate_ack(log.epoch, seq, ts)));
@@ -137,14 +134,14 @@ fn duplicate_ack(epoch: Epoch, seq: Seq, ts: Ts) -> Reply {
     }
 }
 
-fn entry_request(message: &AppendMessage, level: ClusterVersion) -> EntryRequest<'_> {
+fn entry_request<'a>(message: &'a AppendMessage, hashes: &'a dyn Fn() -> Hashes) -> EntryRequest<'a> {
     EntryRequest {
         channel: message.channel,
         claims: &message.claims,
         id: message.client_message_id,
         first_attempt_ms: message.first_attempt_ms,
         proposed_ms: message.proposed_ms,
-        hashes: dedupe::hash(message, level),
+        hashes,
         permission: permission(message),
         mute_applies: true,
     }

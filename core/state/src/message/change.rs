@@ -22,7 +22,7 @@ use super::{
     ApplyContext, dedupe, files, follow, mention, mention_history, publication, quote, report, thread,
     thread_mentions, unread_mentions, versions,
 };
-use crate::command::ChangeMessage;
+use crate::command::{ChangeMessage, Hashes};
 use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::keys;
@@ -51,8 +51,8 @@ pub(super) fn change_with_original(
         return Err(EarlyExit::refused(error.code(), error.to_string()));
     }
     let kind = message.change.said.kind();
-    let mut request = entry_request(message);
-    request.hashes = original.map_or(request.hashes, Into::into);
+    let hashes = || original.unwrap_or_else(|| hash(message)).into();
+    let request = entry_request(message, &hashes);
     let mut next = match request.admit(cx.view, cx.level)? {
         AdmitOutcome::New(next) => next,
         AdmitOutcome::Duplicate { log, seq, ts } => return duplicate_ack(cx.view, &log, seq, ts),
@@ -118,7 +118,7 @@ pub(super) fn change_with_original(
 
 /// The expected result of a change.
 pub(crate) fn forecast(view: &dyn View, level: ClusterVersion, message: &ChangeMessage) -> Outcome<Forecast> {
-    let next = match entry_request(message).admit(view, level)? {
+    let next = match entry_request(message, &|| hash(message).into()).admit(view, level)? {
         AdmitOutcome::New(next) => next,
         AdmitOutcome::Duplicate { log, seq, ts } => {
             return duplicate_ack(view, &log, seq, ts).map(Forecast::Stored);
@@ -208,8 +208,12 @@ fn update_indexes(
     }
 }
 
+fn hash(message: &ChangeMessage) -> [u8; 16] {
+    dedupe::hash_change(message.target, &message.change.said)
+}
+
 /// The admission parameters of a change.
-fn entry_request(message: &ChangeMessage) -> EntryRequest<'_> {
+fn entry_request<'a>(message: &'a ChangeMessage, hashes: &'a dyn Fn() -> Hashes) -> EntryRequest<'a> {
     let kind = message.change.said.kind();
     EntryRequest {
         channel: message.channel,
@@ -217,7 +221,7 @@ fn entry_request(message: &ChangeMessage) -> EntryRequest<'_> {
         id: message.client_message_id,
         first_attempt_ms: message.first_attempt_ms,
         proposed_ms: message.proposed_ms,
-        hashes: dedupe::hash_change(message.target, &message.change.said).into(),
+        hashes,
         // Recalling one's own message needs no permission. `ChangeTarget::authorize` checks the permissions that depend on the message.
         permission: match &message.change.said {
             Change::Modify {

@@ -19,7 +19,7 @@ use throng_protocol::model::ClusterVersion;
 use throng_protocol::model::{Change, EntryKind, MessageOptions, StoredOptions};
 
 use super::shard_clock::KeyTime;
-use crate::command::AppendMessage;
+use crate::command::{AppendMessage, Hashes};
 use crate::error::ApplyError;
 use crate::keys::{self, Key};
 use crate::record::{EntryRecord, IdempotencyRecord, Record as _, TailRecord, read, read_present};
@@ -33,25 +33,6 @@ pub(super) enum KeyLookup {
     Duplicate { seq: Seq, ts: Ts },
     /// The key was used for this entry, by a request with other content.
     Conflict { seq: Seq },
-}
-
-/// The hashes by which a retry is recognised: 128 bits of SHA-256 over the fields that it must repeat.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Hashes {
-    /// Over all fields. This one is stored.
-    pub all: [u8; 16],
-    /// Without the push options. It matches too, because an older edge or cluster version may have dropped them from the first
-    /// attempt.
-    without_push: [u8; 16],
-}
-
-impl From<[u8; 16]> for Hashes {
-    fn from(all: [u8; 16]) -> Self {
-        Self {
-            all,
-            without_push: all,
-        }
-    }
 }
 
 /// The hashes of a message.
@@ -73,13 +54,13 @@ pub(super) fn hash(message: &AppendMessage, level: ClusterVersion) -> Hashes {
         .finalize();
     Hashes {
         all: std::array::from_fn(|index| digest[index]),
-        without_push,
+        without_push: Some(without_push),
     }
 }
 
 /// The hash over a message's body, its expansion and these options.
 fn hash_content(message: &AppendMessage, options: Option<&StoredOptions>) -> [u8; 16] {
-    // Every replica hashes every body. ring has assembly for ARM, and for x86 without the SHA extensions, where sha2 has none.
+    // ring has assembly for ARM, and for x86 without the SHA extensions, where sha2 has none.
     let mut hash = Context::new(&SHA256);
     if let Some(stored) = options.filter(|stored| !stored.attachments.is_empty()) {
         // Domain separation: no entry kind has the number 253. The encoding delimits itself.
@@ -182,28 +163,22 @@ pub(super) fn hash_change(target: Position, change: &Change) -> [u8; 16] {
 pub(super) fn lookup(
     view: &dyn View,
     idempotency_key: &[u8],
-    hashes: &Hashes,
+    hashes: &dyn Fn() -> Hashes,
     now: KeyTime,
 ) -> Result<KeyLookup, ApplyError> {
     let record = view.get_monotonic(idempotency_key)?;
     let record = record
         .map(|record| IdempotencyRecord::decode(idempotency_key, &record))
         .transpose()?;
-    Ok(match record {
-        Some(record) if now.is_expired(&record) => KeyLookup::Miss,
-        Some(IdempotencyRecord {
-            seq,
-            ts,
-            fields: stored_hash,
-            ..
-        }) if stored_hash == hashes.all
-            || stored_hash == hashes.without_push
-            || injected_bug!("conflict_not_checked") =>
-        {
-            KeyLookup::Duplicate { seq, ts }
-        }
-        Some(IdempotencyRecord { seq, .. }) => KeyLookup::Conflict { seq },
-        None => KeyLookup::Miss,
+    let Some(IdempotencyRecord { seq, ts, fields, .. }) = record.filter(|record| !now.is_expired(record))
+    else {
+        return Ok(KeyLookup::Miss);
+    };
+    let hashes = hashes();
+    let is_same = fields == hashes.all || Some(fields) == hashes.without_push;
+    Ok(match is_same || injected_bug!("conflict_not_checked") {
+        true => KeyLookup::Duplicate { seq, ts },
+        false => KeyLookup::Conflict { seq },
     })
 }
 

@@ -12,7 +12,9 @@ use crate::outcome::Outcome;
 pub(super) fn apply(cx: &ApplyContext<'_>, rewritten: &RewrittenCommand, effects: &mut Effects) -> Outcome {
     let original = Some(rewritten.original);
     match &rewritten.write {
-        RewrittenWrite::Append(message) => append::append_as(cx, message, original, effects),
+        RewrittenWrite::Append(message) => {
+            append::append_as(cx, message, &|| rewritten.original.into(), effects)
+        }
         RewrittenWrite::Change(message) => change::change_with_original(cx, message, original, effects),
     }
 }

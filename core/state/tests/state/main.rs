@@ -7,6 +7,7 @@ mod access_model;
 mod apps;
 mod archive;
 mod bans;
+mod batches;
 mod capped;
 mod change_model;
 mod changes;

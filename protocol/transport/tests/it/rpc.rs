@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use throng_protocol::fair::{Bounds, Flow, Shed};
 use throng_protocol::ids::AppId;
-use throng_transport::rpc::RPC_PAYLOAD_BYTES_MAX;
-use throng_transport::{AdaptiveGate, RpcClient, RpcError, serve_rpc, work};
+use throng_transport::rpc::{RPC_PAYLOAD_BYTES_MAX, ServeError};
+use throng_transport::{AdaptiveGate, Feedback, RpcClient, RpcError, serve_rpc, work};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::support::{Nodes, PATIENCE};
@@ -67,7 +67,7 @@ async fn abandoned_work_occupies_the_window_until_the_peer_responds() {
             response.await.unwrap()
         }
     };
-    tokio::spawn(work::serve(answers, requests, handler, 1));
+    tokio::spawn(work::serve(answers, requests, handler, &|_| None, 1));
     let gate = AdaptiveGate::new(Bounds {
         capacity: 1,
         reserve: 0,
@@ -75,13 +75,81 @@ async fn abandoned_work_occupies_the_window_until_the_peer_responds() {
     });
     let enter = |wait| gate.admit(1, wait, || Flow::app(&AppId::new("app").unwrap()));
     let ticket = enter(PATIENCE).await.ok();
-    let call = work::send(&client, number(7), tokio::time::Instant::now(), ticket).await;
+    let call = work::send(&client, number(7), None, tokio::time::Instant::now(), ticket).await;
     let (request, remaining, respond) = handlers.recv().await.unwrap();
     assert_eq!((request, remaining), (number(7), Some(Duration::ZERO)));
     drop(call);
     assert_eq!(enter(Duration::ZERO).await.unwrap_err(), Shed::Timeout);
     respond.send(number(8)).unwrap();
     assert!(enter(PATIENCE).await.is_ok());
+}
+
+/// Takes the even numbers, and answers each with all of them.
+struct Evens(BytesMut);
+
+impl work::BatchHandler for Evens {
+    fn add(&mut self, request: &Bytes) -> bool {
+        let is_even = request.clone().get_u32().is_multiple_of(2);
+        self.0.extend_from_slice(if is_even { request } else { &[] });
+        is_even
+    }
+
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Vec<(Bytes, Feedback)>> {
+        let all = self.0.freeze();
+        Box::pin(async move { vec![(all.clone(), Feedback::SERVED); all.len() / 4] })
+    }
+}
+
+#[tokio::test]
+async fn the_requests_of_one_key_and_turn_are_handled_together_and_wait_for_no_other() {
+    let nodes = Nodes::new().await;
+    let ((writer, reader), (answers, requests)) = nodes.lane().await;
+    let client = RpcClient::new(writer, reader);
+    let handler = |request: Bytes| async move {
+        if request == number(1) {
+            std::future::pending::<()>().await;
+        }
+        request
+    };
+    let start_batch = &|_: &Bytes| Some(Box::new(Evens(BytesMut::new())) as Box<dyn work::BatchHandler>);
+    tokio::spawn(work::serve(answers, requests, handler, start_batch, 100));
+    let now = tokio::time::Instant::now();
+    let mut calls = Vec::new();
+    for (value, key) in [(0, 7), (1, 7), (2, 8), (3, 7), (10, 7), (4, 7), (6, 8), (8, 9)] {
+        // Request 10 has expired.
+        let deadline = if value == 10 { now } else { now + PATIENCE };
+        calls.push(
+            work::send(&client, number(value), Some(key), deadline, None)
+                .await
+                .unwrap(),
+        );
+    }
+    let _unanswered = calls.remove(1);
+    let expected = [&[0, 4][..], &[2, 6], &[3], &[10], &[0, 4], &[2, 6], &[8]];
+    for (mut call, numbers) in calls.into_iter().zip(expected) {
+        let numbers = Vec::from_iter(numbers.iter().copied().flat_map(number));
+        assert_eq!(call.response().await.unwrap(), numbers);
+    }
+}
+
+#[tokio::test]
+async fn a_malformed_batch_ends_its_lane() {
+    let request = [&8_u32.to_be_bytes()[..], &[0; 8]].concat();
+    for frames in [
+        vec![0; 3],
+        vec![0; 4],
+        request[..11].to_vec(),
+        request.repeat(129),
+    ] {
+        let nodes = Nodes::new().await;
+        let ((mut writer, _reader), (answers, requests)) = nodes.lane().await;
+        writer
+            .write_one([&[u8::MAX; 8][..], &frames].concat().into())
+            .await
+            .unwrap();
+        let served = serve_rpc(answers, requests, std::future::ready, 1).await;
+        assert!(matches!(served, Err(ServeError::Malformed(_))), "{served:?}");
+    }
 }
 
 #[tokio::test]

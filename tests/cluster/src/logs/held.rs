@@ -8,7 +8,7 @@ use throng_protocol::cluster::{Anchor, Direction};
 use throng_protocol::ids::{ChannelNumber, Seq};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_raft_store::inspect::{EntryKind, Replica};
-use throng_state::command::{Command, MessageCommand};
+use throng_state::command::Command;
 use throng_state::query::{self, PageQuery};
 use throng_state::{View, ViewError};
 
@@ -42,7 +42,7 @@ impl ReplicaWrites {
         for entry in commands.filter(|entry| entry.at.index > applied) {
             let command = Command::decode(&entry.payload);
             let command = command.map_err(|error| anyhow!("{entry:?} is no command: {error}"))?;
-            if let Command::Message(MessageCommand::Append(append)) = command {
+            for append in command.into_messages() {
                 let held = all.entry(append.channel.0).or_default();
                 held.logged.insert((append.client_message_id.0, append.body));
             }

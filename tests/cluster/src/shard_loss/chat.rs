@@ -15,7 +15,7 @@ use throng_client::{
 use throng_protocol::ids::AppId;
 use throng_protocol::placement::{PlacementKey, SHARDS_PER_PLANE_MAX};
 use throng_raft_store::inspect::EntryKind;
-use throng_state::command::{Command, MessageCommand};
+use throng_state::command::Command;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -253,9 +253,12 @@ impl Chat {
                 .zip(lost.get(&channel.message))
                 .with_context(|| format!("{channel} lacks a survivor or a lost replica: {status:?}"))?;
             let commands = lost.log.iter().filter(|entry| entry.kind == EntryKind::Command);
-            for entry in commands.filter(|entry| entry.at.index <= survivor.applied) {
-                if let Ok(Command::Message(MessageCommand::Append(append))) = Command::decode(&entry.payload)
-                    && append.channel == channel.number
+            let applied = commands.filter(|entry| entry.at.index <= survivor.applied);
+            for append in applied
+                .flat_map(|entry| Command::decode(&entry.payload))
+                .flat_map(Command::into_messages)
+            {
+                if append.channel == channel.number
                     && let Some(key) = key_of(&append.body)
                 {
                     record.at_risk.start = record.at_risk.start.max(key + 1);

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use throng_protocol::cluster::{AppChange, ChannelPrefsChange};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
-use throng_protocol::model::{AccessChange, Change, Permissions, StoredChange};
+use throng_protocol::model::{AccessChange, Change, ClusterVersion, Permissions, StoredChange};
 use throng_state::Command;
 use throng_state::command::{
-    AppendMessage, ChangeMessage, DraftCleanupStep, ManagementCommand, MessageCommand, MetaCommand,
-    RoleChange, SessionCommand, SetRetention, UserRead,
+    AppendBatch, AppendMessage, ChangeMessage, DraftCleanupStep, HashedMessage, ManagementCommand,
+    MessageCommand, MetaCommand, RoleChange, SessionCommand, SetRetention, UserRead,
 };
 use throng_state::erasure::JobCommand;
 use throng_state::outbox::Delivery;
@@ -50,6 +50,7 @@ fn name(command: &Command) -> String {
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
         Command::Backfill => "backfill".to_owned(),
+        Command::AppendBatch(_) => "append batch".to_owned(),
         Command::Recovery(step) => super::recovery::name(step),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
     }
@@ -187,7 +188,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(management.map(Command::Management));
     let commands = commands.chain(message().into_iter().map(Command::Message));
     let commands = commands.chain(session().into_iter().map(Command::Session));
-    let commands = commands.chain([Command::Raise { level: 2 }, Command::Backfill]);
+    let commands = commands.chain([Command::Raise { level: 2 }, Command::Backfill, append_batch()]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup, Command::Meta(MetaCommand::ClaimFiles)]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
@@ -209,6 +210,22 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([super::rate_limits::command()]);
     let commands = commands.chain([crate::import::batch(300, vec![crate::import::annotated()])]);
     commands.map(|command| (name(&command), command)).collect()
+}
+
+/// The second message repeats the claims of the first.
+fn append_batch() -> Command {
+    let first = message()
+        .into_iter()
+        .map(Command::Message)
+        .flat_map(Command::into_messages)
+        .next();
+    let first = first.expect("an append");
+    let second = AppendMessage {
+        qualities: None,
+        ..first.clone()
+    };
+    let hashed = |(message, records_event)| HashedMessage::new(message, ClusterVersion::V5, records_event);
+    Command::AppendBatch(AppendBatch([(first, true), (second, false)].map(hashed).into()))
 }
 
 fn meta() -> [MetaCommand; 6] {
