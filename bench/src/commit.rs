@@ -45,12 +45,15 @@ pub struct CommitArgs {
     /// Start two clusters, and compare one that stores this many idempotency keys with one that stores none
     #[arg(long, conflicts_with = "cluster")]
     dedupe_keys: Option<u64>,
-    /// Start and compare with `jetstream`, `etcd`, a release such as `c1c21dc` (built once), or the path of another build
+    /// Start and compare with `jetstream`, `etcd`, a release such as `23fac94` (built once), or the path of another build
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["cluster", "dedupe_keys"])]
     versus: Vec<Peer>,
-    /// With --versus: an open loop of this many messages/s in one channel, to compare CPU time and bytes written
+    /// With --versus: an open loop of this many messages/s in all, to compare CPU time and bytes written
     #[arg(long, requires = "versus", conflicts_with_all = ["clients", "cluster", "dedupe_keys"], value_parser = clap::value_parser!(u32).range(1..=1_000))]
     rate: Option<u32>,
+    /// With --rate: the channels, among which each message picks one at random
+    #[arg(long, requires = "rate", default_value_t = 1, value_parser = RangedU64ValueParser::<usize>::from(1..=5_000))]
+    channels: usize,
     #[command(flatten)]
     program: Program,
     /// Concurrent senders, each in its own channel; --versus accepts a list of counts

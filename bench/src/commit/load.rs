@@ -84,3 +84,13 @@ impl Writer for Sender {
         Ok(())
     }
 }
+
+/// Writes each message through a random one of several senders.
+pub struct Scattered(pub Vec<Sender>);
+
+impl Writer for Scattered {
+    async fn write(&mut self) -> Result<()> {
+        let index = rand::random_range(0..self.0.len());
+        self.0[index].write().await
+    }
+}

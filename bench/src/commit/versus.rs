@@ -3,6 +3,7 @@
 //! All systems start with a fresh store, run throughout, and are measured in the order A B … B A. The measured system shares the whole
 //! machine with the load; the idle ones use a few thousandths of a core. [`verdict`] has the thresholds.
 
+mod costs;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,20 +20,24 @@ use throng_cluster::upgrade::released::{Release, Released};
 use throng_harness::process::succeed;
 use tokio::time::sleep;
 
-use super::load::{Sent, drive};
+use self::costs::Costs;
+use super::load::{Scattered, Sent, drive};
 use super::{CommitArgs, Load, connect, etcd, jetstream, priority};
 use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
+use crate::fanout::round_order;
 use crate::fanout::systems::find_binary;
 use crate::fanout::verdict::RATE_SHARE_MIN;
-use crate::fanout::{machine, round_order};
 use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Load before each measurement, to warm up caches and connections.
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// The wait after the last ack. throng checkpoints its state seconds later, and that CPU time must be counted.
-const WRITES_LATER: Duration = Duration::from_secs(3);
+const WRITES_LATER: Duration = Duration::from_secs(4);
+
+/// The messages that each of `--channels` gets beforehand. Without a history, channels would share their pages.
+const HISTORY_MESSAGES: u64 = 20;
 
 /// The name of the build under test in the report.
 const OURS: &str = "throng";
@@ -164,8 +169,8 @@ struct Sample {
     edge_us: f64,
     /// CPU time per message of the load generator.
     load_us: f64,
-    /// The bytes that the core nodes write per message; only for throng.
-    written_bytes: Option<f64>,
+    /// Only for throng.
+    costs: Option<Costs>,
 }
 
 /// The medians for one system and number of writers. The compared figures also have their range.
@@ -184,8 +189,12 @@ struct Row {
     edge_us: f64,
     /// CPU time per message of the load generator.
     load_us: f64,
-    /// The bytes that the core nodes write per message; only for throng.
+    /// The bytes that the core nodes write per message; only for throng, like the next two.
     written_bytes: Option<f64>,
+    /// The bytes that one replica's store writes per message.
+    store_bytes: Option<f64>,
+    /// The Raft entries per message and replica.
+    entries: Option<f64>,
     /// The [`COMPARED`] figures of each round.
     #[serde(skip)]
     rounds: Vec<[f64; 4]>,
@@ -251,6 +260,9 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     add_faster_jetstream(&mut rows, &subjects, &args.clients);
     let ratios = ratios(&rows);
     let mut findings = verdict::of(args.rate, &args.clients, &subjects, &ratios);
+    rows.iter()
+        .filter(|row| row.system == OURS)
+        .for_each(|row| verdict::of_costs(args, row, &mut findings));
     findings.skipped.extend(skipped.iter().map(Skipped::to_string));
     for row in &rows {
         let rate = args.rate.unwrap_or(0);
@@ -285,7 +297,7 @@ struct System {
 
 enum Backend {
     Throng {
-        _cluster: Box<Cluster>,
+        cluster: Box<Cluster>,
         /// One load for each value of `--clients`.
         loads: Vec<Load>,
     },
@@ -311,10 +323,16 @@ impl System {
             Kind::JetStream { streams } => Self::start_jetstream(program, streams, args).await,
         };
         let (pids, backend) = started.with_context(|| format!("starting {name}"))?;
+        let mut acked = 0;
+        if let Backend::Throng { loads, .. } = &backend {
+            while args.channels > 1 && acked < HISTORY_MESSAGES * args.channels as u64 {
+                acked += drive(loads[0].senders(args.size), WARM_UP, None).await?.acked;
+            }
+        }
         Ok(Self {
             name,
             pids,
-            acked: 0,
+            acked,
             backend,
         })
     }
@@ -324,13 +342,10 @@ impl System {
         let token = cluster.factory(1)?.token("bench")?;
         let mut loads = Vec::new();
         for clients in &args.clients {
-            loads.push(connect(cluster.dir(), &token, *clients).await?);
+            loads.push(connect(cluster.dir(), &token, args.channels.max(*clients)).await?);
         }
         let pids = cluster.pids()?;
-        let backend = Backend::Throng {
-            _cluster: cluster,
-            loads,
-        };
+        let backend = Backend::Throng { cluster, loads };
         Ok((pids, backend))
     }
 
@@ -363,6 +378,9 @@ impl System {
     /// Runs the writers at this index of `--clients` for `time`.
     async fn drive(&mut self, index: usize, time: Duration, args: &CommitArgs) -> Result<Sent> {
         let sent = match &self.backend {
+            Backend::Throng { loads, .. } if args.channels > 1 => {
+                drive(vec![Scattered(loads[index].senders(args.size))], time, args.rate).await?
+            }
             Backend::Throng { loads, .. } => drive(loads[index].senders(args.size), time, args.rate).await?,
             Backend::Etcd { writers, .. } => drive(writers[index].clone(), time, args.rate).await?,
             Backend::JetStream { writers, .. } => drive(writers[index].clone(), time, args.rate).await?,
@@ -372,18 +390,25 @@ impl System {
         Ok(sent)
     }
 
-    fn written_bytes(&self) -> Result<u64> {
-        self.pids.cores.iter().copied().map(machine::written_bytes).sum()
+    async fn costs(&self) -> Result<Option<Costs>> {
+        match &self.backend {
+            Backend::Throng { cluster, .. } => Costs::read(cluster, &self.pids).await.map(Some),
+            // The counter of the other systems includes their TCP traffic.
+            Backend::Etcd { .. } | Backend::JetStream { .. } => Ok(None),
+        }
     }
 
     /// Takes one sample with the number of writers at this index of `--clients`.
     async fn measure(&mut self, index: usize, args: &CommitArgs) -> Result<Sample> {
-        // At a fixed rate the steady state is measured, whose checkpoints are those of earlier messages. A wait would add idle cost.
-        let is_steady = args.rate.is_some();
+        // In one channel at a fixed rate the steady state is measured, since a wait would add idle cost. The writes of many channels
+        // come in rare flushes, so those of earlier messages must have ended, and the last one must be counted.
+        let is_steady = args.rate.is_some() && args.channels == 1;
         if is_steady {
             self.drive(index, WRITES_LATER, args).await?;
+        } else if args.channels > 1 {
+            sleep(WRITES_LATER).await;
         }
-        let (before, written_before) = (self.pids.cpu_s()?, self.written_bytes()?);
+        let (costs_before, before) = (self.costs().await?, self.pids.cpu_s()?);
         let warm_up = self.drive(index, WARM_UP, args).await?;
         let begun = Instant::now();
         let sent = self.drive(index, Duration::from_secs(args.seconds), args).await?;
@@ -391,7 +416,7 @@ impl System {
         if !is_steady {
             sleep(WRITES_LATER).await;
         }
-        let (after, written) = (self.pids.cpu_s()?, self.written_bytes()? - written_before);
+        let (after, costs) = (self.pids.cpu_s()?, self.costs().await?);
         priority::verify(&self.pids.all())?;
         let messages = (warm_up.acked + sent.acked) as f64;
         let [edges_s, cores_s, load_s] = [0, 1, 2].map(|part| after[part] - before[part]);
@@ -405,9 +430,9 @@ impl System {
             servers_us: per_message(edges_s + cores_s),
             edge_us: per_message(edges_s),
             load_us: per_message(load_s),
-            // The counter of the other systems includes their TCP traffic.
-            written_bytes: matches!(self.backend, Backend::Throng { .. })
-                .then_some(written as f64 / messages),
+            costs: costs
+                .zip(costs_before)
+                .map(|(after, before)| after.per_message(before, messages)),
         };
         eprintln!(
             "{}, {} writers: {:.0} acks/s, p50 {:.2} ms, {:.0} us of server CPU time",
@@ -447,7 +472,10 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
                     .filter(|sample| sample.system == *system && sample.clients == *clients)
             };
             let all = |figure: fn(&Sample) -> f64| spread(of_row().map(figure).collect());
-            let written: Vec<f64> = of_row().filter_map(|sample| sample.written_bytes).collect();
+            let cost = |figure: fn(Costs) -> f64| {
+                let each: Option<Vec<f64>> = of_row().map(|sample| sample.costs.map(figure)).collect();
+                each.map(|each| spread(each).median)
+            };
             rows.push(Row {
                 system: system.clone(),
                 clients: *clients,
@@ -458,7 +486,9 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
                 cores_us: all(|sample| sample.servers_us - sample.edge_us),
                 edge_us: all(|sample| sample.edge_us).median,
                 load_us: all(|sample| sample.load_us).median,
-                written_bytes: (!written.is_empty()).then(|| spread(written).median),
+                written_bytes: cost(|costs| costs.written_bytes),
+                store_bytes: cost(|costs| costs.store_bytes),
+                entries: cost(|costs| costs.entries),
                 rounds: of_row()
                     .map(|sample| {
                         let cores_us = sample.servers_us - sample.edge_us;
@@ -522,9 +552,10 @@ fn ratios(rows: &[Row]) -> Ratios {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for row in &self.rows {
-            let written = row
-                .written_bytes
-                .map(|bytes| format!(", {bytes:.0} bytes written"));
+            let costs = row.written_bytes.zip(row.store_bytes).zip(row.entries);
+            let written = costs.map(|((all, store), entries)| {
+                format!(", {all:.0} bytes written; per replica {store:.0} by the store, and {entries:.3} Raft entries")
+            });
             writeln!(
                 f,
                 "{:<12} {:>4} writers: {:.0} acks/s, p50 {:.2} ms (p99 {:.1}), CPU time: servers {:.0} us (core {:.0}, edge {:.0}), load {:.0} us{}",
@@ -568,7 +599,7 @@ mod tests {
             servers_us: 100.0,
             edge_us: 10.0,
             load_us: 10.0,
-            written_bytes: None,
+            costs: None,
         }
     }
 

@@ -85,11 +85,28 @@ fn process_ticks(stat: &str) -> Option<u64> {
 
 /// The bytes that a process has passed to `write` and its variants. Datagrams are not among them.
 pub fn written_bytes(pid: u32) -> Result<u64> {
-    let io = read(&format!("/proc/{pid}/io"))?;
+    written_by(&format!("/proc/{pid}"))
+}
+
+/// [`written_bytes`] of the threads with these names.
+pub fn written_by_threads(pid: u32, names: &[&str]) -> Result<u64> {
+    let mut bytes = 0;
+    for task in fs::read_dir(format!("/proc/{pid}/task")).context("listing a server's threads")? {
+        let task = task?.path().display().to_string();
+        // Another thread may have exited since it was listed.
+        if read(&format!("{task}/comm")).is_ok_and(|name| names.contains(&name.trim_end())) {
+            bytes += written_by(&task)?;
+        }
+    }
+    Ok(bytes)
+}
+
+fn written_by(task: &str) -> Result<u64> {
+    let io = read(&format!("{task}/io"))?;
     let bytes = io
         .lines()
         .find_map(|line| line.strip_prefix("wchar: ")?.parse().ok());
-    bytes.with_context(|| format!("reading the writes of process {pid}"))
+    bytes.with_context(|| format!("reading the writes of {task}"))
 }
 
 /// Resident bytes of processes.

@@ -17,7 +17,7 @@ use throng_raft_store::sim_disk::SimDisk;
 use throng_raft_store::types::{Entry, Vote, log_id};
 use throng_raft_store::wire::{RaftBody, RaftRequest};
 use throng_raft_store::{CommandBytes, NodeStore};
-use throng_state::command::{AppendMessage, MessageCommand};
+use throng_state::command::{AppendBatch, AppendMessage, HashedMessage, MessageCommand};
 use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
@@ -60,9 +60,13 @@ async fn replicate(rounds: u64) -> Result<()> {
     for round in 0..=rounds {
         let commands = match round {
             0 => setup(&claims, CHANNELS)?,
-            _ => (1..=CHANNELS)
-                .map(|channel| append(&claims, channel, round))
-                .collect(),
+            _ => {
+                let messages =
+                    (1..=CHANNELS).flat_map(|channel| append(&claims, channel, round).into_messages());
+                let hashed =
+                    messages.map(|message| HashedMessage::new(message, ClusterVersion::NEWEST, false));
+                vec![Command::AppendBatch(AppendBatch(hashed.collect()))]
+            }
         };
         let entry = |command: &Command| {
             last += 1;

@@ -13,8 +13,10 @@ fn jetstream_is_measured_in_both_layouts_or_its_absence_fails_the_run() {
     );
     let rows = report["rows"].as_array().unwrap();
     let systems: Vec<&str> = rows.iter().map(|row| row["system"].as_str().unwrap()).collect();
+    let [all, store, entries] =
+        ["written_bytes", "store_bytes", "entries"].map(|name| rows[0][name].as_f64().unwrap());
     assert!(
-        rows[0]["written_bytes"].as_f64().unwrap() > 3.0 * 256.0,
+        all >= 3.0 * store && store > 256.0 && entries > 0.0 && entries < 1.0,
         "{report}"
     );
     if let Some(reason) = report["skipped"][0]["reason"].as_str() {

@@ -2,55 +2,87 @@
 
 use throng_protocol::model::ClusterVersion;
 
-use super::{JETSTREAM, Kind, Ratios, Subject};
+use super::{CommitArgs, JETSTREAM, Kind, Ratios, Row, Subject};
 use crate::report::Findings;
 
-/// Our throughput over JetStream's, from [`LOADED_WRITERS`] on.
-const THROUGHPUT_RATIO_MIN: f64 = 1.0;
+/// Our throughput over that of JetStream and of release 0.2.0, from [`LOADED_WRITERS`] on.
+const JETSTREAM_RATIO_MIN: f64 = 1.2;
+const BASELINE_RATIO_MIN: f64 = 1.5;
 const LOADED_WRITERS: usize = 64;
 
-/// Our median latency with one writer over that of a build before 0.2.0.
-const LATENCY_RATIO_MAX: f64 = 1.1;
-
-/// The share by which that latency, and the throughput of several writers, may be worse than those of 0.2.0 or a later build.
+/// The share by which one writer's median latency may be worse than that of 0.2.0 or a later build. So may the throughput of several
+/// writers, where no higher ratio applies.
 const REGRESSION_MAX: f64 = 0.05;
 
-/// Our core CPU time per message at [`LOW_RATE`] messages/s, over that of `c1c21dc` or an older release.
-const CORE_CPU_RATIO_MAX: f64 = 0.6;
-const LOW_RATE: u32 = 20;
+/// The Raft entries and the store's bytes per message and replica, with this load.
+const ENTRIES_MAX: f64 = 0.1;
+const STORE_BYTES_MAX: f64 = 1_000.0;
+const COUNTED_WRITERS: usize = 256;
+const COUNTED_SIZE: usize = 256;
 
-/// Applies the thresholds of every peer and number of writers that was measured.
+/// The store's bytes per message and replica, at this rate over this many channels.
+const SLOW_STORE_BYTES_MAX: f64 = 9_000.0;
+const SLOW_LOAD: (Option<u32>, usize) = (Some(200), 1_000);
+
+/// Applies the thresholds of every peer and number of writers that was measured in a closed loop.
 pub fn of(rate: Option<u32>, clients: &[usize], subjects: &[Subject], ratios: &Ratios) -> Findings {
     let mut findings = Findings::default();
-    let ratio = |system: &str, figure: &str| ratios.get(system)?.get(figure).copied();
-    for clients in clients.iter().filter(|clients| **clients >= LOADED_WRITERS) {
-        if let Some(ratio) = ratio(JETSTREAM, &format!("commits_per_s_{clients}")) {
-            let name = format!("throughput with {clients} writers, relative to {JETSTREAM}");
-            findings.at_least(&name, ratio, THROUGHPUT_RATIO_MIN);
+    let ratio = |system: &str, figure: &str| {
+        ratios
+            .get(system)?
+            .get(figure)
+            .copied()
+            .filter(|_| rate.is_none())
+    };
+    let builds = subjects.iter().filter_map(|subject| match subject.kind {
+        Kind::Throng { level } if level >= ClusterVersion::V4.number() => {
+            Some((subject.name.as_str(), Some(level)))
         }
-    }
-    for Subject { name, kind, .. } in subjects {
-        let (figure, description, max) = match (*kind, rate) {
-            (Kind::Throng { level }, None) if level >= ClusterVersion::V4.number() => {
-                for clients in clients.iter().filter(|clients| **clients > 1) {
-                    if let Some(ratio) = ratio(name, &format!("commits_per_s_{clients}")) {
-                        let name = format!("throughput with {clients} writers, relative to {name}");
-                        findings.at_least(&name, ratio, 1.0 - REGRESSION_MAX);
-                    }
-                }
-                ("latency_1", "latency with one writer", 1.0 + REGRESSION_MAX)
+        _ => None,
+    });
+    for (name, level) in builds.chain([(JETSTREAM, None)]) {
+        for &clients in clients {
+            let is_loaded = clients >= LOADED_WRITERS;
+            let min = match level {
+                None => is_loaded.then_some(JETSTREAM_RATIO_MIN),
+                Some(level) if is_loaded && level == ClusterVersion::V4.number() => Some(BASELINE_RATIO_MIN),
+                Some(_) => (clients > 1).then_some(1.0 - REGRESSION_MAX),
+            };
+            if let Some((ratio, min)) = ratio(name, &format!("commits_per_s_{clients}")).zip(min) {
+                findings.at_least(
+                    &format!("throughput with {clients} writers, relative to {name}"),
+                    ratio,
+                    min,
+                );
             }
-            (Kind::Throng { .. }, None) => ("latency_1", "latency with one writer", LATENCY_RATIO_MAX),
-            (Kind::Throng { level }, Some(LOW_RATE)) if level <= ClusterVersion::V3.number() => {
-                ("cores_cpu_1", "core CPU time per message", CORE_CPU_RATIO_MAX)
-            }
-            _ => continue,
-        };
-        if let Some(ratio) = ratio(name, figure) {
-            findings.at_most(&format!("{description}, relative to {name}"), ratio, max);
+        }
+        if let Some(ratio) = ratio(name, "latency_1").filter(|_| level.is_some()) {
+            findings.at_most(
+                &format!("latency with one writer, relative to {name}"),
+                ratio,
+                1.0 + REGRESSION_MAX,
+            );
         }
     }
     findings
+}
+
+/// Applies the thresholds of the counted costs to a row of the build under test.
+pub fn of_costs(args: &CommitArgs, row: &Row, findings: &mut Findings) {
+    let Some((bytes, entries)) = row
+        .store_bytes
+        .zip(row.entries)
+        .filter(|_| args.size == COUNTED_SIZE)
+    else {
+        return;
+    };
+    let name = "bytes that a store writes per message";
+    if row.clients == COUNTED_WRITERS {
+        findings.at_most("Raft entries per message", entries, ENTRIES_MAX);
+        findings.at_most(name, bytes, STORE_BYTES_MAX);
+    } else if (args.rate, args.channels) == SLOW_LOAD {
+        findings.at_most(name, bytes, SLOW_STORE_BYTES_MAX);
+    }
 }
 
 #[cfg(test)]
@@ -74,26 +106,21 @@ mod tests {
 
     #[test]
     fn each_threshold_applies_to_its_peer_and_load_only() {
-        let (jetstream, release) = (Kind::JetStream { streams: 1 }, Kind::Throng { level: 3 });
-        assert_eq!(
-            [1.0, 0.99].map(|ratio| missed(jetstream, None, "commits_per_s_64", ratio)),
-            [0, 1]
-        );
+        let jetstream = Kind::JetStream { streams: 1 };
+        let [older, baseline, later] = [3, 4, 5].map(|level| Kind::Throng { level });
+        for (peer, figure, ratios) in [
+            (jetstream, "commits_per_s_64", [1.2, 1.19]),
+            (baseline, "commits_per_s_64", [1.5, 1.49]),
+            (baseline, "latency_1", [1.05, 1.06]),
+            (later, "commits_per_s_64", [0.95, 0.94]),
+        ] {
+            assert_eq!(ratios.map(|ratio| missed(peer, None, figure, ratio)), [0, 1]);
+        }
         assert_eq!(missed(jetstream, None, "commits_per_s_1", 0.5), 0);
         assert_eq!(
-            [1.1, 1.11].map(|ratio| missed(release, None, "latency_1", ratio)),
-            [0, 1]
+            [jetstream, Kind::Etcd, older].map(|peer| missed(peer, None, "latency_1", 2.0)),
+            [0; 3]
         );
-        for (figure, ratios) in [("latency_1", [1.05, 1.06]), ("commits_per_s_64", [0.95, 0.94])] {
-            let recent = Kind::Throng { level: 4 };
-            assert_eq!(ratios.map(|ratio| missed(recent, None, figure, ratio)), [0, 1]);
-        }
-        assert_eq!(missed(Kind::Etcd, None, "latency_1", 2.0), 0);
-        assert_eq!(
-            [0.6, 0.61].map(|ratio| missed(release, Some(20), "cores_cpu_1", ratio)),
-            [0, 1]
-        );
-        assert_eq!(missed(release, Some(50), "cores_cpu_1", 1.0), 0);
-        assert_eq!(missed(Kind::Throng { level: 4 }, Some(20), "cores_cpu_1", 1.0), 0);
+        assert_eq!(missed(baseline, Some(20), "latency_1", 2.0), 0);
     }
 }
