@@ -78,7 +78,7 @@ impl Batch {
             || matches!(&command, MessageCommand::Append(message) if self.messages.reserve(replica, message));
         let is_admitted = admission::try_admit(ctx, self.peer, &command, reserve);
         if let (true, MessageCommand::Append(message)) = (is_admitted, command) {
-            self.messages.push(replica, message);
+            self.messages.push(message);
             self.accepted.push(accepted);
         }
         is_admitted

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use throng_protocol::code::Code;
+use throng_protocol::ids::AppId;
 use throng_raft_store::{CommandBytes, ReplyBytes};
 use throng_state::Reply;
 use throng_state::command::{AppendBatch, HashedMessage};
@@ -43,6 +44,12 @@ impl Proposal {
         }
     }
 
+    /// The app for which it records events. A proposal has at most one.
+    fn event_app(&self) -> Option<&AppId> {
+        let recorded = self.messages().iter().find(|hashed| hashed.records_event);
+        recorded.map(|hashed| &hashed.message.claims.app)
+    }
+
     fn messages(&self) -> &[HashedMessage] {
         match self {
             Self::Command(_) => &[],
@@ -52,14 +59,19 @@ impl Proposal {
 }
 
 /// Splits proposals into the runs that share an entry. The order stays, so no message passes a fence or any other command.
-pub(super) fn entries(mut proposals: &[Proposal]) -> impl Iterator<Item = &[Proposal]> {
+/// An entry records the events of only one app, because an event's id is its log index and its offset in the app's record.
+pub(super) fn entries<'a>(mut proposals: &'a [Proposal]) -> impl Iterator<Item = &'a [Proposal]> {
     std::iter::from_fn(move || {
         let (mut messages, mut bytes) = (0, 0);
-        let fits = |proposal: &&Proposal| {
+        let mut event_app = None;
+        let fits = |proposal: &&'a Proposal| {
             (messages, bytes) = (messages + proposal.count(), bytes + proposal.size());
             matches!(proposal, Proposal::Messages(..))
                 && messages <= ENTRY_MESSAGES_MAX
                 && bytes <= ENTRY_BYTES_MAX
+                && proposal
+                    .event_app()
+                    .is_none_or(|app| *event_app.get_or_insert(app) == app)
         };
         let count = proposals.iter().take_while(fits).count();
         proposals.split_off(..count.max(1))

@@ -1,6 +1,7 @@
 //! The commit of several messages with one proposal. Each has taken its own turn in the commit queue.
 
 use throng_protocol::cluster::Refusal;
+use throng_protocol::ids::AppId;
 use throng_protocol::model::ClusterVersion;
 use throng_state::Reply;
 use throng_state::command::{AppendMessage, HashedMessage};
@@ -15,24 +16,29 @@ use crate::refusal::accepted;
 pub(crate) struct MessageBatch {
     level: ClusterVersion,
     messages: Vec<HashedMessage>,
+    /// The only app whose events it may record.
+    event_app: Option<AppId>,
     bytes: usize,
     permits: Permits,
 }
 
 impl MessageBatch {
-    /// Takes a message's turn in the commit queue, unless it would have to wait.
+    /// Takes a message's turn in the commit queue, unless it would have to wait or needs another entry.
     pub fn reserve(&mut self, replica: &Replica, message: &AppendMessage) -> bool {
-        let bytes = message.size();
-        let has_turn = replica
-            .queues
-            .try_commit(&mut self.permits, bytes, &message.claims.app);
+        let (bytes, app) = (message.size(), &message.claims.app);
+        if replica.events.records(app) && self.event_app.get_or_insert_with(|| app.clone()) != app {
+            return false;
+        }
+        let has_turn = replica.queues.try_commit(&mut self.permits, bytes, app);
         self.bytes += if has_turn { bytes } else { 0 };
         has_turn
     }
 
     /// Adds a message that has its turn.
-    pub fn push(&mut self, replica: &Replica, message: AppendMessage) {
-        self.messages.push(replica.hash(message, self.level));
+    pub fn push(&mut self, message: AppendMessage) {
+        let records_event = self.event_app.as_ref() == Some(&message.claims.app);
+        self.messages
+            .push(HashedMessage::new(message, self.level, records_event));
     }
 }
 
@@ -43,6 +49,7 @@ impl Replica {
         (level.batches_messages() && !self.handle.commits_slowly()).then(|| MessageBatch {
             level,
             messages: Vec::new(),
+            event_app: None,
             bytes: 0,
             permits: self.queues.commit_permits(),
         })
