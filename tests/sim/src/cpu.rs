@@ -73,6 +73,7 @@ impl Tap for Cpu {
             kind: None,
             unread: BytesMut::new(),
             in_service: None,
+            unserved: Default::default(),
         };
         (send, Box::new(lane))
     }
@@ -85,8 +86,10 @@ struct Lane {
     stream: Box<dyn RecvHalf>,
     kind: Option<u8>,
     unread: BytesMut,
-    /// The rest of the current frame, and the time at which it becomes readable.
+    /// The rest of the current frame, and the end of the service of its current request.
     in_service: Option<(Bytes, Instant)>,
+    /// The frame's later requests. It becomes readable once each has had a turn.
+    unserved: std::vec::IntoIter<Bytes>,
 }
 
 impl Lane {
@@ -96,17 +99,18 @@ impl Lane {
                 if *end > Instant::now() {
                     sleep_until(*end).await;
                 }
+                if let Some(request) = self.unserved.next() {
+                    *end = self.cpu.enqueue(&request);
+                    continue;
+                }
                 return Ok(Some(frame.split_to(max.min(frame.len()))));
             }
             let prefix = self.unread.first_chunk::<LENGTH_BYTES>();
             let length = prefix.map(|prefix| LENGTH_BYTES + u32::from_be_bytes(*prefix) as usize);
             if let Some(length) = length.filter(|length| *length <= self.unread.len()) {
                 let frame = self.unread.split_to(length).freeze();
-                let requests = requests_of(frame.slice(LENGTH_BYTES..));
-                let end = requests
-                    .iter()
-                    .fold(Instant::now(), |_, request| self.cpu.enqueue(request));
-                self.in_service = Some((frame, end));
+                self.unserved = requests_of(frame.slice(LENGTH_BYTES..)).into_iter();
+                self.in_service = Some((frame, Instant::now()));
             } else if !self.stream.read(&mut self.unread, max).await? {
                 return Ok(None);
             }

@@ -44,7 +44,7 @@ const CALM: f64 = 0.3;
 const OTHER: f64 = 0.05;
 /// The most time to drain the backlog, as a multiple of the ideal time.
 const DRAIN_MAX: f64 = 1.5;
-/// The most requests and proposals per message.
+/// The most requests and log entries per message.
 const COPIES_MAX: f64 = 1.1;
 /// The highest ack latency of the other app, and of both apps after the drain.
 const PROMPT: Us = 2 * SECOND;
@@ -151,11 +151,15 @@ fn play(
     other.check_latency("the other app", start, findings);
     crowd.check_latency("after the drain", drained, findings);
     let copies = copies(testbed) - first_copies;
-    let proposals = applied(testbed, shard) - first_index;
-    for (name, count) in [("requests", copies as f64), ("proposals", proposals as f64)] {
+    let entries = applied(testbed, shard) - first_index;
+    // Messages can share an entry.
+    for (name, count, least) in [
+        ("requests", copies as f64, 1.0),
+        ("entries", entries as f64, f64::MIN_POSITIVE),
+    ] {
         let ratio = count / acks(start..Us::MAX);
         findings.check(
-            (1.0..=COPIES_MAX).contains(&ratio),
+            (least..=COPIES_MAX).contains(&ratio),
             format!("{name} per ack: {ratio:.2} (at most {COPIES_MAX})"),
         );
     }
