@@ -44,7 +44,7 @@ pub(super) async fn purge_after_snapshots(
         let is_idle = watched.take() == Some(replication.applied);
         if batched > 0
             && (is_idle || replication.applied.saturating_sub(covered) + batched / 2 >= timing.snapshot_every)
-            && std::mem::replace(&mut requested_after, Some(covered)) != Some(covered)
+            && requested_after.replace(covered) != Some(covered)
             && raft.trigger().snapshot().await.is_err()
         {
             return;

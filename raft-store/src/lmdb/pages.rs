@@ -98,12 +98,7 @@ pub(crate) fn check(data: &Path) -> Result<CheckReport, Corruption> {
                 }
                 Value::Tree(_) => None,
             };
-            match position {
-                Some(_) => wal = position,
-                None => {
-                    return Err(Corruption::new(page, "the checkpoint position is corrupt"));
-                }
-            }
+            wal = Some(position.ok_or_else(|| Corruption::new(page, "the checkpoint position is corrupt"))?);
             Ok(())
         })?;
     }

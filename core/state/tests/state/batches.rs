@@ -1,5 +1,7 @@
 //! Batches of messages: one command has the effects and the replies of its messages in sequence.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
+
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use throng_protocol::cluster::events::{EventFilter, EventPosition, EventStart};
