@@ -9,7 +9,12 @@ use crate::example;
 use crate::stage::{Observer, ROOT, Stage, built, first_program, stdout_of};
 
 /// JVM options: the optimizing JIT compiler and the parallel collector cost a short run more than they save.
-const SHORT_RUN: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+/// Without that compiler the code cache would shrink to 48 MB, which Kotlin's compiler can exhaust. It then crashes.
+const SHORT_RUN: [&str; 3] = [
+    "-XX:TieredStopAtLevel=1",
+    "-XX:ReservedCodeCacheSize=240m",
+    "-XX:+UseSerialGC",
+];
 
 /// The directory in which Maven has built the library, its tests, the example and the page's program.
 static BUILD: LazyLock<PathBuf> = LazyLock::new(|| {
