@@ -75,6 +75,9 @@ pub enum CtlCommand {
     /// Check the integrity of a backup or of a stopped node's data, or compare the replicas of a running cluster
     Verify(verify::VerifyArgs),
     /// Shrink the LMDB file of a stopped core node, and drop the deleted bytes in it
+    ///
+    /// Raft logs and segments are kept as they are. To remove deleted text from them too, follow "Rewrite the stores" in
+    /// docs/operate/deleted-data.md.
     Compact(compact::CompactArgs),
     /// Recover shards that have lost their quorum (--shard), or the whole cluster from a backup or a surviving core node
     Recover(nodes::RecoverArgs),
