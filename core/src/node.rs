@@ -244,6 +244,12 @@ impl CoreNode {
         self.cluster.heartbeats.received()
     }
 
+    /// The number of commands that this node has proposed. Each message of a batch counts.
+    #[doc(hidden)]
+    pub fn proposals(&self) -> u64 {
+        self.cluster.shards.context().counters.proposals.get()
+    }
+
     /// Why the node cannot serve every shard of the cluster, a line for each reason; empty if it can.
     pub fn unready(&self) -> Vec<String> {
         let readiness = Readiness::of(&self.cluster);

@@ -348,6 +348,14 @@ impl Core {
         }
     }
 
+    /// The commands that it has proposed since its start; 0 unless it is running.
+    pub fn proposals(&self) -> u64 {
+        match &*self.node.lock() {
+            Slot::Running(node) => node.proposals(),
+            Slot::Starting | Slot::Failed(_) => 0,
+        }
+    }
+
     /// The report that this node gives to a peer that wants to discard the peer's own store.
     pub fn report(&self) -> PeerReport {
         match &*self.node.lock() {

@@ -44,7 +44,7 @@ const CALM: f64 = 0.3;
 const OTHER: f64 = 0.05;
 /// The most time to drain the backlog, as a multiple of the ideal time.
 const DRAIN_MAX: f64 = 1.5;
-/// The most requests and log entries per message.
+/// The most requests and proposed commands per message.
 const COPIES_MAX: f64 = 1.1;
 /// The highest ack latency of the other app, and of both apps after the drain.
 const PROMPT: Us = 2 * SECOND;
@@ -87,7 +87,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     }
     let crowd = Crowd::connect(&mut testbed, "crowd", shard, (SESSIONS, CHANNELS))?;
     let other = Crowd::connect(&mut testbed, "other", shard, (4, 10))?;
-    let played = play(&mut testbed, shard, [&crowd, &other], findings);
+    let played = play(&mut testbed, [&crowd, &other], findings);
     testbed.flush();
     crowd.audit();
     other.audit();
@@ -97,16 +97,11 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     crowd.env.conclude(findings, outcome, played)
 }
 
-fn play(
-    testbed: &mut Testbed,
-    shard: ShardId,
-    apps: [&Arc<Crowd>; 2],
-    findings: &mut Findings,
-) -> Result<()> {
+fn play(testbed: &mut Testbed, apps: [&Arc<Crowd>; 2], findings: &mut Findings) -> Result<()> {
     let ([crowd, other], (load, duration, goodput_min)) =
         (apps, PEAKS[usize::from(testbed.env.seed % 2 == 1)]);
     let capacity = measure_capacity(testbed, crowd, findings)?;
-    let (first_copies, first_index) = (copies(testbed), applied(testbed, shard));
+    let (first_copies, first_proposals) = (copies(testbed), proposals(testbed));
     let acks = |time: Range<Us>| crowd.acks(&time) + other.acks(&time);
     let (start, first_leaders) = (testbed.now, leaders(testbed));
     let offer = |testbed: &mut Testbed, load: f64, time: Us| {
@@ -151,15 +146,11 @@ fn play(
     other.check_latency("the other app", start, findings);
     crowd.check_latency("after the drain", drained, findings);
     let copies = copies(testbed) - first_copies;
-    let entries = applied(testbed, shard) - first_index;
-    // Messages can share an entry.
-    for (name, count, least) in [
-        ("requests", copies as f64, 1.0),
-        ("entries", entries as f64, f64::MIN_POSITIVE),
-    ] {
+    let proposals = proposals(testbed) - first_proposals;
+    for (name, count) in [("requests", copies as f64), ("proposals", proposals as f64)] {
         let ratio = count / acks(start..Us::MAX);
         findings.check(
-            (least..=COPIES_MAX).contains(&ratio),
+            (1.0..=COPIES_MAX).contains(&ratio),
             format!("{name} per ack: {ratio:.2} (at most {COPIES_MAX})"),
         );
     }
@@ -185,12 +176,9 @@ fn copies(testbed: &Testbed) -> usize {
     testbed.cores.iter().map(|core| core.cpu.marked()).sum()
 }
 
-/// A shard's highest applied index.
-fn applied(testbed: &Testbed, shard: ShardId) -> u64 {
-    let replicas = testbed.cores.iter().flat_map(Core::applied);
-    replicas
-        .filter(|replica| replica.0 == shard)
-        .fold(0, |most, (_, index)| most.max(index))
+/// The commands that the core nodes have proposed, in any shard.
+fn proposals(testbed: &Testbed) -> u64 {
+    testbed.cores.iter().map(Core::proposals).sum()
 }
 
 /// The term of each shard's leader.
