@@ -367,7 +367,7 @@ pub enum ServeError {
     #[error(transparent)]
     Write(#[from] LaneWriteError),
     /// A request without a correlation id, or a malformed batch.
-    #[error("a request of {0} bytes has no correlation id")]
+    #[error("a frame of {0} bytes is neither a request with a correlation id nor a valid batch")]
     Malformed(usize),
 }
 
