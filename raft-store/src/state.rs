@@ -56,6 +56,11 @@ const GROWING_BYTES: usize = 4 * 1024;
 /// This bounds the log that a restart reapplies, and the delay of the sealer's work.
 const FLUSH_INTERVALS_MAX: usize = 20;
 
+/// A buffer of this size, about 5,000 short messages, waits for at most [`BUSY_FLUSH_INTERVALS_MAX`]. A flush costs a tenth of the CPU time
+/// of its messages, all at once, so a later one would halve the throughput of a small, saturated node for seconds.
+const BUSY_BYTES: usize = 2 * 1024 * 1024;
+const BUSY_FLUSH_INTERVALS_MAX: usize = 5;
+
 /// The buffered bytes that trigger a flush at once. The snapshot after 40,000 short messages comes earlier, and includes a flush.
 const FLUSH_BYTES: usize = 24 * 1024 * 1024;
 
@@ -389,16 +394,23 @@ async fn schedule_flush(state: Weak<ShardState>, buffered: BufferStatus) {
             return;
         }
         let durable = state.trim(&mut live);
-        let is_growing =
-            live.buffered_bytes >= std::mem::replace(&mut bytes, live.buffered_bytes) + GROWING_BYTES;
-        let is_due =
-            live.overlay.flushing() < BATCHES_MAX && (!is_growing || interval >= FLUSH_INTERVALS_MAX);
+        let before = std::mem::replace(&mut bytes, live.buffered_bytes);
+        let is_due = live.overlay.flushing() < BATCHES_MAX && is_flush_due(interval, before, bytes);
         drop(live);
         drop(durable);
         if is_due {
             return state.start_flush();
         }
     }
+}
+
+/// Whether a buffer that has grown from `before` to `bytes` in its latest interval is flushed now.
+fn is_flush_due(intervals: usize, before: usize, bytes: usize) -> bool {
+    let intervals_max = match bytes {
+        ..BUSY_BYTES => FLUSH_INTERVALS_MAX,
+        _ => BUSY_FLUSH_INTERVALS_MAX,
+    };
+    bytes < before + GROWING_BYTES || intervals >= intervals_max
 }
 
 /// Deletes a range of state records in bounded batches.
@@ -430,5 +442,18 @@ impl RangeDeleter {
             next,
         );
         Ok(Some(batch))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_slowly_growing_buffer_waits_for_long() {
+        let wait = |growth: usize| (1..).find(|n| is_flush_due(*n, (n - 1) * growth, n * growth));
+        // About 1, 200, 500 and 1,200 messages/s.
+        let waits = [400, 80_000, 200_000, 480_000].map(wait);
+        assert_eq!(waits, [1, 20, 11, 5].map(Some));
     }
 }
