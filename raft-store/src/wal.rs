@@ -36,6 +36,7 @@ use throng_protocol::sort;
 use crate::store::Op;
 use crate::store::dir::{self, OpenError};
 
+pub(crate) use file::TRIM_INTERVAL;
 pub(crate) use position::{Purge, WalPosition};
 pub(crate) use record::{Salt, WalRecord};
 
@@ -114,6 +115,11 @@ impl Wal {
         self.active = 1 - self.active;
         self.offset = 0;
         self.files[self.active].trim_if_due(keep);
+    }
+
+    /// Cuts the active file, which must have no records since the rotation.
+    pub fn trim_active(&mut self) {
+        self.files[self.active].trim(0);
     }
 
     /// Cuts both files, whose records must all be checkpointed, so that the next start need not read them.

@@ -417,8 +417,12 @@ impl Disk {
         let deferred = std::mem::take(&mut progress.deferred);
         if !retains || open.wal.active_bytes() >= file_bytes {
             if open.rotated <= checkpointed {
+                let trims = progress.retention.take_trim(Instant::now());
                 drop(progress);
                 open.wal.rotate(if is_busy { file_bytes } else { 0 });
+                if trims {
+                    open.wal.trim_active();
+                }
                 open.rotated = open.last;
             } else if retains {
                 // This checkpoint frees the other file, and the next one follows at once.
@@ -517,11 +521,11 @@ impl Disk {
         Ok(())
     }
 
-    /// Ends a checkpoint that has written this number of late batches. Retained entries need another one.
+    /// Ends a checkpoint that has written this number of late batches. Retained entries and a pending trim need another one.
     fn publish(&self, position: WalPosition, late: usize) {
         let mut progress = self.progress.lock();
         progress.deferred_written += late as u64;
-        if position.lsn < position.state_lsn {
+        if position.lsn < position.state_lsn || (progress.retention.awaits_trim() && !progress.closing) {
             progress.since.get_or_insert_with(Instant::now);
         }
         progress.position = position;

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use throng_protocol::model::ClusterVersion;
 
+use crate::wal::TRIM_INTERVAL;
+
 /// The first format whose WAL can retain entries.
 pub(super) const RETAINING_FORMAT: ClusterVersion = ClusterVersion::V5;
 
@@ -21,6 +23,10 @@ const MAP_BYTES_MIN: usize = 8 * FILE_BYTES;
 const BUSY_BYTES: usize = 512 * 1024;
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
 
+/// The WAL files are trimmed when a store has not been busy for this long. Extending them again doubles the bytes written, so a store with
+/// recurring bursts does that only once per [`TRIM_INTERVAL`].
+const CALM_PERIOD: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(super) struct Retention {
     pub file_bytes: usize,
@@ -29,6 +35,10 @@ pub(super) struct Retention {
     /// The bytes written since an instant.
     written: (usize, Instant),
     busy_until: Instant,
+    /// The WAL files that are to be trimmed after the current burst.
+    untrimmed: u8,
+    /// A burst before this instant is not followed by a trim.
+    next_trim: Instant,
 }
 
 impl Default for Retention {
@@ -39,6 +49,8 @@ impl Default for Retention {
             is_forced: false,
             written: (0, now),
             busy_until: now,
+            untrimmed: 0,
+            next_trim: now,
         }
     }
 }
@@ -49,13 +61,54 @@ impl Retention {
         if self.written.0 >= BUSY_BYTES {
             let now = Instant::now();
             let (_, since) = std::mem::replace(&mut self.written, (0, now));
-            if now - since <= BUSY_PERIOD {
-                self.busy_until = now + BUSY_PERIOD;
+            if now - since <= BUSY_PERIOD || bytes >= BUSY_BYTES {
+                self.on_burst(now);
             }
         }
     }
 
+    fn on_burst(&mut self, now: Instant) {
+        self.busy_until = now + BUSY_PERIOD;
+        if self.awaits_trim() || now >= self.next_trim {
+            self.untrimmed = 2;
+        }
+    }
+
+    /// Whether checkpoints must go on without writes, so that the files are rotated and trimmed.
+    pub fn awaits_trim(&self) -> bool {
+        self.untrimmed > 0
+    }
+
+    /// Whether the file that is reused now must be trimmed.
+    pub fn take_trim(&mut self, now: Instant) -> bool {
+        let is_due = self.awaits_trim() && now >= self.busy_until + CALM_PERIOD;
+        if is_due {
+            self.untrimmed -= 1;
+            self.next_trim = now + TRIM_INTERVAL;
+        }
+        is_due
+    }
+
     pub fn is_busy(&self, map_bytes: usize) -> bool {
         self.is_forced || map_bytes >= MAP_BYTES_MIN && Instant::now() < self.busy_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_files_are_trimmed_after_a_burst_but_not_after_each_of_a_series() {
+        let mut retention = Retention::default();
+        let start = Instant::now();
+        let mut trims_after = |burst: u64| {
+            let at = |seconds: u64| start + Duration::from_secs(burst + seconds);
+            retention.on_burst(at(0));
+            Vec::from_iter((0..9).filter(|seconds| retention.take_trim(at(*seconds))))
+        };
+        assert_eq!(trims_after(0), [2, 3]);
+        assert_eq!(trims_after(30), [0; 0]);
+        assert_eq!(trims_after(700), [2, 3]);
     }
 }

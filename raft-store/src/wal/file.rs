@@ -16,7 +16,7 @@ use super::record::ALIGNMENT;
 const GROWTH: usize = 1024 * 1024;
 
 /// The time between two trims of a file. They remove what a burst of writes has left behind, with any text that was deleted since.
-const TRIM_INTERVAL: Duration = Duration::from_secs(600);
+pub(crate) const TRIM_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub(super) struct WalFile {

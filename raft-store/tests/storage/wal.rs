@@ -207,6 +207,29 @@ async fn from_format_5_on_only_the_log_entries_that_outlive_a_wal_file_reach_lmd
 }
 
 #[tokio::test]
+async fn an_idle_store_trims_the_files_that_a_burst_has_extended() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path()).await;
+    let (key, mut batch) = (Bytes::from("000"), Batch::new());
+    let value = record::seal(&key, &vec![7; 600_000]);
+    let expected = Records::from([((Table::Log, key.clone()), value.clone())]);
+    batch.put(Table::Log, key, value);
+    submit_and_wait(&store, batch).await.unwrap();
+    let is_long = |name: &&str| fs::metadata(folder.path().join(name)).unwrap().len() > 4_096;
+    // A trim causes no event.
+    let trimmed = async {
+        while FILES.iter().any(is_long) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), trimmed)
+        .await
+        .unwrap();
+    kill(store);
+    assert!(records(&ReadOnlyStore::open(folder.path()).unwrap()) == expected);
+}
+
+#[tokio::test]
 async fn a_store_that_has_lost_its_retained_entries_can_be_recovered() {
     let (folder, spool) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store: Arc<dyn Store> = Arc::new(open_retaining(folder.path(), ClusterVersion::V5, 1 << 20).await);

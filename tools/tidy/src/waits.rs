@@ -169,6 +169,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests how long a lingering write is delayed; the clock is paused",
     ),
     (
+        "raft-store/tests/storage/wal.rs",
+        "polls the length of a file that a background thread trims",
+    ),
+    (
         "core/tests/cluster/forwarding.rs",
         "measures time in steps, so that a pause of the process does not count",
     ),
