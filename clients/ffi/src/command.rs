@@ -5,8 +5,9 @@
 use std::collections::HashMap;
 
 use crate::devices::{ListedDevice, Registration};
+use crate::invitations::Invitation;
 use crate::log::{BlockVersions, EntryPage, LogEntry, Mentions, Outgoing, Reaction};
-use crate::members::{Heading, Member, MemberPage, Profile};
+use crate::members::{Heading, Member, MemberMatch, MemberPage, Profile};
 use crate::moderation::{BanTerms, BannedUser, ReportedMessage};
 use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
 use crate::outbox::{CancelOutcome, LocalFile};
@@ -196,6 +197,26 @@ pub enum GroupCommand {
     ReadReports { limit: u32, reasons: Vec<String>, sender: Option<String> },
     // Reads the only reactions that the group allows, if it restricts them. Reply: `FoundAllowedReactions`.
     ReadAllowedReactions,
+    // Creates the group closed or open, whatever the app's default.
+    CreateWithPolicy { closed: bool },
+    // Closes or opens the group.
+    SetJoinPolicy { closed: bool },
+    // Reads who may join. Reply: `FoundJoinPolicy`.
+    ReadJoinPolicy,
+    // Gives the creator's rights to another member. Reply: `Fenced`.
+    HandOver { user: String },
+    // Creates an invitation, by default for a week; a `uses_max` of 0 is no limit. Reply: `FoundInvitations`, with exactly one.
+    CreateInvitation { lifetime_ms: Option<u64>, uses_max: u32 },
+    // Lists the valid invitations that the user may revoke. Reply: `FoundInvitations`.
+    ReadInvitations,
+    // Ends an invitation.
+    RevokeInvitation { code: String },
+    // Reads the group's title and size with a code. Reply: `FoundPreview`.
+    PreviewInvitation { code: String },
+    // Joins the group with a code.
+    AcceptInvitation { code: String },
+    // Searches the members of the group or of a private channel by name. Reply: `FoundMatches`.
+    SearchMembers { prefix: String, channel: Option<String>, limit: u32 },
 }
 
 // A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
@@ -466,5 +487,22 @@ pub enum Reply {
     FoundThreads {
         version: u64,
         threads: Vec<UserThread>,
+    },
+    FoundJoinPolicy {
+        is_closed: bool,
+        is_locked: bool,
+        is_creator: bool,
+    },
+    FoundInvitations {
+        invitations: Vec<Invitation>,
+    },
+    FoundPreview {
+        title: String,
+        members: u64,
+        is_member: bool,
+    },
+    FoundMatches {
+        members: Vec<MemberMatch>,
+        is_incomplete: bool,
     },
 }

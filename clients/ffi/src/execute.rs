@@ -14,7 +14,8 @@ use crate::notifications::{self, QuietHours};
 use crate::types::parse_name;
 use crate::types::{Ack, convert, parse, texts};
 use crate::{
-    devices, direct, members, moderation, outbox, presence, push, reactions, receipts, search, threads,
+    devices, direct, invitations, members, moderation, outbox, presence, push, reactions, receipts, search,
+    threads,
 };
 
 pub(crate) type Outcome = Result<Reply, Failure>;
@@ -112,6 +113,7 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Outcome {
     use GroupCommand as C;
     match command {
@@ -179,6 +181,31 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
         C::SetProfile { title, topic } => {
             let update = members::display_info_update(title, topic);
             to_outcome(client.set_group_profile(group, update).await)
+        }
+        C::CreateWithPolicy { closed } => to_outcome(client.create_group_with_policy(group, closed).await),
+        C::SetJoinPolicy { closed } => to_outcome(client.set_join_policy(group, closed).await),
+        C::ReadJoinPolicy => Ok(client.join_policy(group).await?.into()),
+        C::HandOver { user } => {
+            moderation::fenced(client.hand_over(group, &parse_name("user", &user)?).await)
+        }
+        C::CreateInvitation {
+            lifetime_ms,
+            uses_max,
+        } => {
+            let create = client.create_invitation(group, invitations::options(lifetime_ms, uses_max));
+            Ok(invitations::reply(vec![create.await?]))
+        }
+        C::ReadInvitations => Ok(invitations::reply(client.invitations(group).await?)),
+        C::RevokeInvitation { code } => to_outcome(client.revoke_invitation(group, &code).await),
+        C::PreviewInvitation { code } => Ok(client.preview_invitation(group, &code).await?.into()),
+        C::AcceptInvitation { code } => to_outcome(client.accept_invitation(group, &code).await),
+        C::SearchMembers {
+            prefix,
+            channel,
+            limit,
+        } => {
+            let search = members::search(prefix, channel.as_deref(), limit)?;
+            Ok(client.search_members(group, search).await?.into())
         }
     }
 }

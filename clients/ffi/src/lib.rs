@@ -18,6 +18,7 @@ mod execute;
 mod failure;
 mod files;
 mod fork;
+mod invitations;
 mod log;
 mod logs;
 mod members;
@@ -55,12 +56,13 @@ pub use entries::{Entries, Next};
 pub use failure::{Failure, NoToken};
 pub use files::Attachment;
 pub use fork::{Paused, pause_for_fork};
+pub use invitations::Invitation;
 pub use log::{
     BlockVersions, ChangedBlock, EntryKind, EntryPage, GoneReason, LogEntry, Mentions, Outgoing, Quote,
     Reaction,
 };
 pub use logs::{LogLevel, LogRecord, next_log, set_log_level};
-pub use members::{Heading, Member, MemberPage, Profile};
+pub use members::{Heading, Member, MemberMatch, MemberPage, Profile};
 pub use moderation::{BanTerms, BannedUser, ReportedMessage, ReportedVersion};
 pub use notices::Notices;
 pub use notifications::{EffectiveLevel, NotificationSettings, NotifyCommand, NotifySetting, QuietHours};

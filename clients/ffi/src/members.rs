@@ -1,9 +1,12 @@
 //! Members and profiles.
 
-use throng_client::{Client, DisplayInfoUpdate, GroupId, MemberQuery, ProfileUpdate, RoleId};
+use throng_client::{
+    Client, DisplayInfoUpdate, GroupId, MemberMatches, MemberQuery, MemberSearch, ProfileUpdate, RoleId,
+};
 
 use crate::command::Reply;
 use crate::execute::Outcome;
+use crate::failure::Failure;
 use crate::types::parse_name;
 use crate::types::{convert, parse, texts};
 
@@ -36,6 +39,33 @@ pub struct MemberPage {
     pub next: Option<String>,
     // The number of members of the whole group.
     pub count: u64,
+}
+
+// A member that a search has found.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct MemberMatch {
+    pub user: String,
+    // Empty for none.
+    pub display_name: String,
+    pub roles: Vec<String>,
+}
+
+impl From<MemberMatches> for Reply {
+    fn from(matches: MemberMatches) -> Self {
+        let mut members = Vec::new();
+        for member in matches.members {
+            members.push(MemberMatch {
+                user: member.user.as_str().to_owned(),
+                display_name: member.display_name,
+                roles: texts(&member.roles, RoleId::as_str),
+            });
+        }
+        Self::FoundMatches {
+            members,
+            is_incomplete: matches.incomplete,
+        }
+    }
 }
 
 // A user's profile. Unset fields are empty.
@@ -95,6 +125,14 @@ pub(crate) async fn page(
 pub(crate) async fn find(client: &Client, group: &GroupId, users: &[String]) -> Outcome {
     let members = convert(client.find_members(group, &parse("users", users)?).await?);
     Ok(Reply::NamedMembers { members })
+}
+
+pub(crate) fn search(prefix: String, channel: Option<&str>, limit: u32) -> Result<MemberSearch, Failure> {
+    let search = MemberSearch::new(prefix).limit(limit);
+    Ok(match channel {
+        Some(name) => search.channel(parse_name("channel", name)?),
+        None => search,
+    })
 }
 
 impl From<throng_client::Profile> for Profile {

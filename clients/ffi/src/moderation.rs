@@ -56,7 +56,7 @@ pub struct ReportedVersion {
     pub is_truncated: bool,
 }
 
-fn fenced(result: Result<Fenced, RequestError>) -> Outcome {
+pub(crate) fn fenced(result: Result<Fenced, RequestError>) -> Outcome {
     Ok(Reply::Fenced {
         fence: result?.into(),
     })

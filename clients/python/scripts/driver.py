@@ -63,6 +63,7 @@ ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "auth": ("auth", bytes),
     "to": ("last", int),
     "seconds": ("seconds", lambda value: timedelta(seconds=value)),
+    "lifetime_ms": ("lifetime", lambda value: timedelta(milliseconds=value)),
     "mentions": ("mentions", lambda value: Mentions(**value)),
     "quote": ("quote", lambda value: Quote(place(value["position"]), value.get("channel"))),
 }
@@ -126,6 +127,13 @@ def encode(value: Any) -> Any:
             return {"channel": value.channel} | flags
         case throng.Rights():
             return {"permissions": value.permissions, "roles": value.roles, "muted": value.muted_until is not None}
+        case throng.JoinPolicy():
+            return {"closed": value.is_closed, "locked": value.is_locked, "is_creator": value.is_creator}
+        case throng.Invitation():
+            uses = {"uses": value.uses, "uses_max": value.uses_max}
+            return {"code": value.code, "inviter": value.inviter, "expires_ms": millis(value.expires_at), **uses}
+        case throng.MemberMatches():
+            return {"members": value.members, "incomplete": value.is_incomplete}
         case throng.BannedUser():
             terms = {"by": value.by, "reason": value.reason, "locked": value.is_locked}
             return {"user": value.user, "until_ms": millis(value.until)} | terms
@@ -242,6 +250,9 @@ class Driver:
 
     async def rate_limits(self) -> list[throng.RateLimit]:
         return await anext(self.client.rate_limits())
+
+    async def create_group_with_policy(self, group: str, closed: bool) -> None:
+        await self.client.create_group(group, closed=closed)
 
     async def ban(self, group: str, user: str, seconds: timedelta | None = None, **given: Any) -> None:
         options = {name: given[name] for name in ("delete_messages", "reason") if name in given}

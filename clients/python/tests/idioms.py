@@ -189,6 +189,7 @@ async def every_argument_of_every_method_is_checked(ann: Client) -> None:
     samples: dict[object, object] = {
         str: "x",
         int: 1,
+        bool: True,
         Position: Position(1, 1),
         NotLoaded: NotLoaded(0, 1),
         NoneType: None,

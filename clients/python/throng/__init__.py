@@ -10,6 +10,7 @@ from ._errors import Error
 from ._files import FileMethods, FileUrls, UploadUrl
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxCursor, InboxEnded, InboxEntry, InboxEvent, InboxGone
+from ._invitations import Invitation, InvitationMethods, InvitationPreview, JoinPolicy
 from ._lifecycle import LifecycleMethods
 from ._logs import enable_logging
 from ._messages import (
@@ -55,7 +56,7 @@ from ._pending import CancelOutcome, ChatItem, ChatSplice, LocalFile, PendingMes
 from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
 from ._reactions import ReactionMethods
-from ._search import SearchHit, SearchMethods, SearchPage
+from ._search import MemberMatch, MemberMatches, SearchHit, SearchMethods, SearchPage
 from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._threads import ThreadList, ThreadMethods, UserThread
@@ -93,6 +94,10 @@ __all__ = [
     "InboxEvent",
     "InboxGone",
     "IndexedPage",
+    "Invitation",
+    "InvitationMethods",
+    "InvitationPreview",
+    "JoinPolicy",
     "Kind",
     "LastMessage",
     "LifecycleMethods",
@@ -101,6 +106,8 @@ __all__ = [
     "ListedDevice",
     "LocalFile",
     "Member",
+    "MemberMatch",
+    "MemberMatches",
     "MemberPage",
     "Mention",
     "MentionPage",

@@ -43,6 +43,7 @@ from ._files import FileMethods
 from ._fork import owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxEvent, open_inbox
+from ._invitations import InvitationMethods
 from ._lifecycle import LifecycleMethods
 from ._messages import Ack, Attachment, BlockVersions, Expansion, Hidden, Mentions, Page, Position, Quote, Signal
 from ._moderation import BannedUser, ReportedMessage, ReportReason
@@ -66,7 +67,7 @@ from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, ListedChannel, MentionPage
 
 
-class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, ThreadMethods):
+class Client(FileMethods, InvitationMethods, LifecycleMethods, ReactionMethods, SearchMethods, ThreadMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -128,9 +129,16 @@ class Client(FileMethods, LifecycleMethods, ReactionMethods, SearchMethods, Thre
 
     # Groups and channels
 
-    async def create_group(self, group: str) -> None:
-        """Creates a group. Idempotent for its creator."""
-        await self._in_group(group, ffi.GroupCommand.CREATE())
+    async def create_group(self, group: str, *, closed: bool | None = None) -> None:
+        """Creates a group. Idempotent for its creator.
+
+        It is `closed` or open from its first moment; by default open, unless the app has the setting `private_groups`.
+        If `closed` is true, an existing open group is `already_exists`.
+        """
+        if closed is None:
+            await self._in_group(group, ffi.GroupCommand.CREATE())
+        else:
+            await self._in_group(group, ffi.GroupCommand.CREATE_WITH_POLICY(native_flag("closed", closed)))
 
     async def join(self, group: str) -> None:
         """Joins a group."""

@@ -27,7 +27,7 @@ class Rights:
 
 @dataclass(frozen=True, kw_only=True)
 class Fence:
-    """The result of a kick, a ban or a mute."""
+    """The result of a kick, a ban, a mute or a handover."""
 
     pending: list[str]
     """Up to 100 channels in which it is not yet in effect, because their shard is unavailable. Normally empty."""

@@ -1,4 +1,4 @@
-"""The client's method for search."""
+"""The client's methods for searching messages and members."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -31,8 +31,28 @@ class SearchPage:
     unindexed: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class MemberMatch:
+    """A member that a search has found."""
+
+    user: str
+    display_name: str
+    """Empty for none."""
+    roles: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class MemberMatches:
+    """The result of `Client.search_members`."""
+
+    members: list[MemberMatch]
+    """Sorted by the text that matched."""
+    is_incomplete: bool
+    """Whether other members may match too."""
+
+
 class SearchMethods(Calls):
-    """The method that `Client` has for search."""
+    """The methods that `Client` has for searching messages and members."""
 
     async def search(
         self,
@@ -65,6 +85,19 @@ class SearchMethods(Calls):
         reply = await self._request(ffi.Command.SEARCH(native_text("group", group), query))
         hits = [SearchHit(hit.channel, _convert.entry(hit.message)) for hit in reply.hits]
         return SearchPage(hits, reply.next, reply.missing, reply.unindexed)
+
+    async def search_members(
+        self, group: str, prefix: str, *, channel: str | None = None, limit: int = 0
+    ) -> MemberMatches:
+        """Finds the members whose user name, or a word of whose display name, starts with `prefix`.
+
+        Case and accents do not matter. With a `channel`, it finds only the members who can access it. `limit` is at
+        most 100; 0 selects 20. Needs the permission `list_members`.
+        """
+        prefix, channel = native_text("prefix", prefix), native_optional_text("channel", channel)
+        reply = await self._in_group(group, ffi.GroupCommand.SEARCH_MEMBERS(prefix, channel, native_limit(limit)))
+        members = [MemberMatch(user=one.user, display_name=one.display_name, roles=one.roles) for one in reply.members]
+        return MemberMatches(members=members, is_incomplete=reply.is_incomplete)
 
 
 def _native_time(name: str, value: datetime | None) -> int | None:

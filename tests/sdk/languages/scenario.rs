@@ -7,6 +7,7 @@ mod direct;
 mod files;
 mod groups;
 mod hot;
+mod invitations;
 mod lists;
 mod messages;
 mod moderation;
@@ -183,17 +184,19 @@ fn is_release(binary: Option<&OsString>, prefix: &str) -> bool {
     })
 }
 
-fn assert_all_methods_used(cast: &Cast, except: &[&str]) {
+fn assert_all_methods_used(cast: &Cast, is_0_2: bool) {
+    let is_newer =
+        |method: &str| threads::FOLLOWING.contains(&method) || invitations::METHODS.contains(&method);
     for peer in &cast.peers {
         let mut unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
-        unused.retain(|method| !except.contains(&method.as_str()));
+        unused.retain(|method| !(is_0_2 && is_newer(method)));
         assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);
     }
 }
 
 pub fn play(network: Network, released: Option<OsString>) {
     let lacks_features = is_release(released.as_ref(), "0.1.");
-    let lacks_following = is_release(released.as_ref(), "0.2.");
+    let is_0_2 = is_release(released.as_ref(), "0.2.");
     let drivers = drivers(network);
     let stage = match network {
         Network::Open => released.as_ref().map_or_else(Stage::set, Stage::of_release),
@@ -228,6 +231,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         moderation::are_not_supported(&cast);
         reactions::are_not_supported(&cast);
         search::is_not_supported(&cast);
+        invitations::are_not_supported(&cast);
         // Last, because it signs the clients out.
         notifications::are_not_supported(&cast);
     } else {
@@ -243,10 +247,13 @@ pub fn play(network: Network, released: Option<OsString>) {
         direct::uncap(&cast);
         reactions::react_and_edit(&cast);
         threads::reply_pin_and_read(&cast);
-        if lacks_following {
+        if is_0_2 {
             threads::cannot_be_followed(&cast);
+            invitations::are_not_supported(&cast);
         } else {
             threads::follow(&cast);
+            invitations::invite_and_hand_over(&cast);
+            invitations::search_members(&cast);
         }
         files::exchange(&cast);
         outbox::retry_and_cancel(&cast);
@@ -257,7 +264,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         devices::are_signed_out(&cast);
         rate_limits::wait(&cast);
         devices::sign_out(&cast);
-        assert_all_methods_used(&cast, if lacks_following { &threads::FOLLOWING } else { &[] });
+        assert_all_methods_used(&cast, is_0_2);
     }
     cast.peers.into_iter().for_each(Peer::finish);
 }

@@ -4,6 +4,7 @@
 
 mod direct;
 mod files;
+mod invitations;
 mod json;
 mod moderation;
 mod notifications;

@@ -11,7 +11,7 @@ use throng_client::{
 
 use crate::json::{self, Arguments};
 use crate::streams::Streams;
-use crate::{direct, files, moderation, notifications, outbox, reactions, search, threads};
+use crate::{direct, files, invitations, moderation, notifications, outbox, reactions, search, threads};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
@@ -21,6 +21,9 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
         return Ok(result);
     }
     if let Some(result) = moderation::handle(client, request).await? {
+        return Ok(result);
+    }
+    if let Some(result) = invitations::handle(client, request).await? {
         return Ok(result);
     }
     if let Some(result) = reactions::handle(client, request).await? {
@@ -42,6 +45,7 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
         "channel_list" => streams.follow_list()?,
         "upload" | "download" => return files::transfer(client, request).await,
         "search" => return search::page(client, request).await,
+        "search_members" => return search::members(client, request).await,
         _ => return of_user(client, request).await,
     }
     Ok(Value::Null)

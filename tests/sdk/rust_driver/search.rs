@@ -1,8 +1,8 @@
-//! Search.
+//! Searching messages and members.
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use throng_client::{ChannelId, Client, SearchHit, SearchQuery, UserId};
+use throng_client::{ChannelId, Client, MemberMatch, MemberSearch, SearchHit, SearchQuery, UserId};
 
 use crate::json::{self, Arguments};
 
@@ -17,4 +17,15 @@ pub async fn page(client: &Client, request: Arguments<'_>) -> Result<Value> {
     let hit = |of: &SearchHit| json!({"channel": of.channel.as_str(), "message": json::entry(&of.message)});
     let hits: Value = page.hits.iter().map(hit).collect();
     Ok(json!({"hits": hits, "next": page.next, "missing": page.missing, "unindexed": page.unindexed}))
+}
+
+pub async fn members(client: &Client, request: Arguments<'_>) -> Result<Value> {
+    let mut search = MemberSearch::new(request.text("prefix")).limit(request.limit()?);
+    if let Some(channel) = request.channel()? {
+        search = search.channel(channel);
+    }
+    let found = client.search_members(&request.group()?, search).await?;
+    let member = |of: &MemberMatch| json!({"user": of.user.as_str(), "display_name": of.display_name, "roles": json::names(&of.roles)});
+    let members: Value = found.members.iter().map(member).collect();
+    Ok(json!({"members": members, "incomplete": found.incomplete}))
 }

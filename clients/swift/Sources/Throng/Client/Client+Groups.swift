@@ -4,8 +4,12 @@ internal import ThrongFFI
 // Groups, their channels and members, kicks and mutes.
 extension Client {
     /// Creates a group. Idempotent for its creator.
-    public func createGroup(_ group: String) async throws {
-        try await submit(.create, group)
+    ///
+    /// It is `closed` or open from its first moment; by default open, unless the app has the setting `private_groups`.
+    /// If `closed` is true, an existing open group is `already_exists`.
+    public func createGroup(_ group: String, closed: Bool? = nil) async throws {
+        let command: GroupCommand = closed.map { GroupCommand.createWithPolicy(closed: $0) } ?? .create
+        try await submit(command, group)
     }
 
     /// Joins a group.
@@ -91,6 +95,16 @@ extension Client {
             throw ThrongError.unexpected
         }
         return members.map(Member.init)
+    }
+
+    /// Finds the members whose user name, or a word of whose display name, starts with `prefix`.
+    ///
+    /// Case and accents do not matter. With a `channel`, it finds only the members who can access it. `limit` is at
+    /// most 100; 0 selects 20. Needs the permission `list_members`.
+    public func searchMembers(
+        _ prefix: String, group: String, channel: String? = nil, limit: UInt32 = 0
+    ) async throws -> MemberMatches {
+        try await MemberMatches(submit(.searchMembers(prefix: prefix, channel: channel, limit: limit), group))
     }
 
     /// Returns by user whether 1 to 100 members are online. The group's presence must be visible.

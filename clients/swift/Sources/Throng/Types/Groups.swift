@@ -36,7 +36,7 @@ public struct Rights: Hashable, Sendable {
     }
 }
 
-/// The progress of a kick, ban or mute. It takes effect in the pending channels without another call.
+/// The progress of a kick, ban, mute or handover. It takes effect in the pending channels without another call.
 public struct Fence: Hashable, Sendable {
     /// The channels in which it is not yet in effect; usually none.
     public let pending: [String]
@@ -76,5 +76,35 @@ public struct MemberPage: Hashable, Sendable {
         members = native.members.map(Member.init)
         next = native.next
         count = native.count
+    }
+}
+
+/// A member that a search has found.
+public struct MemberMatch: Hashable, Sendable {
+    /// The user name.
+    public let user: String
+    /// The name to display; empty for none.
+    public let displayName: String
+    /// The member's roles.
+    public let roles: [String]
+
+    init(_ native: ThrongFFI.MemberMatch) {
+        user = native.user
+        displayName = native.displayName
+        roles = native.roles
+    }
+}
+
+/// The result of a search for members.
+public struct MemberMatches: Hashable, Sendable {
+    /// The members, sorted by the text that matched.
+    public let members: [MemberMatch]
+    /// Whether other members may match too.
+    public let isIncomplete: Bool
+
+    init(_ reply: Reply) throws {
+        guard case .foundMatches(let found, let incomplete) = reply else { throw ThrongError.unexpected }
+        members = found.map(MemberMatch.init)
+        isIncomplete = incomplete
     }
 }

@@ -180,6 +180,34 @@ final class Driver {
             return users.compactMap { states[$0]?.rawValue }
         case "group_profile": return json(try await client.groupProfile(group: group))
         case "set_group_profile": try await client.setGroupProfile(group: group, title: a["title"], topic: a["topic"])
+        default: return try await invite(op, a, group)
+        }
+        return nil
+    }
+
+    private func invite(_ op: String, _ a: Arguments, _ group: String) async throws -> Any? {
+        switch op {
+        case "create_group_with_policy": try await client.createGroup(group, closed: a.required("closed") as Bool)
+        case "set_join_policy": try await client.setJoinPolicy(group: group, closed: a.required("closed"))
+        case "join_policy":
+            let policy = try await client.joinPolicy(group: group)
+            return ["closed": policy.isClosed, "locked": policy.isLocked, "is_creator": policy.isCreator] as Object
+        case "hand_over": try await client.handOver(group: group, to: a.user)
+        case "create_invitation":
+            let (ms, usesMax): (Double?, UInt32) = (a["lifetime_ms"], a["uses_max"] ?? 0)
+            let lifetime: TimeInterval? = ms.map { $0 / 1000 }
+            return json(try await client.createInvitation(group: group, lifetime: lifetime, usesMax: usesMax))
+        case "invitations": return try await client.invitations(group: group).map { json($0) }
+        case "revoke_invitation": try await client.revokeInvitation(a.required("code"), group: group)
+        case "preview_invitation":
+            let preview = try await client.previewInvitation(a.required("code"), group: group)
+            return ["title": preview.title, "members": preview.members, "is_member": preview.isMember] as Object
+        case "accept_invitation": try await client.acceptInvitation(a.required("code"), group: group)
+        case "search_members":
+            let text: String = a.required("prefix")
+            let found = try await client.searchMembers(text, group: group, channel: a["channel"], limit: a.limit)
+            let members: [Object] = found.members.map { json($0) }
+            return ["members": members, "incomplete": found.isIncomplete] as Object
         default: return try await moderate(op, a, group)
         }
         return nil

@@ -115,6 +115,18 @@ func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": head
 
 func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }
 
+func json(_ match: MemberMatch) -> Object {
+    ["user": match.user, "display_name": match.displayName, "roles": match.roles]
+}
+
+func json(_ invitation: Invitation) -> Object {
+    let expiresMs = UInt64((invitation.expiresAt.timeIntervalSince1970 * 1000).rounded())
+    return [
+        "code": invitation.code, "inviter": invitation.inviter, "expires_ms": expiresMs, "uses": invitation.uses,
+        "uses_max": invitation.usesMax,
+    ]
+}
+
 func json(_ ban: BannedUser) -> Object {
     let until = ban.until.map(milliseconds)
     return ["user": ban.user, "until_ms": until, "by": ban.by, "reason": ban.reason, "locked": ban.isLocked]

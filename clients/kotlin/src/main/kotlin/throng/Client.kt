@@ -169,8 +169,11 @@ class Client private constructor(
 
     // Groups and channels
 
-    /** Creates a group. Idempotent for its creator. */
+    /** Creates a group, which is open unless the app has the setting `private_groups`. Idempotent for its creator. */
     suspend fun createGroup(group: String): Unit = perform(group, GroupCommand.Create)
+
+    /** Creates a group that is [closed] or open from its first moment. With [closed], an existing open group is `already_exists`. */
+    suspend fun createGroup(group: String, closed: Boolean): Unit = perform(group, GroupCommand.CreateWithPolicy(closed))
 
     /** Joins a group. */
     suspend fun join(group: String): Unit = perform(group, GroupCommand.Join)
@@ -187,6 +190,48 @@ class Client private constructor(
     /** Lists the channels of a group that the user can access. */
     suspend fun groupChannels(group: String): List<GroupChannel> =
         (request(group, GroupCommand.ListChannels) as Reply.FoundChannels).channels.map { it.toApi() }
+
+    // Private groups and invitations
+
+    /** Closes or opens a group. Needs the permission `manage`, and that the app has not locked the group. */
+    suspend fun setJoinPolicy(group: String, closed: Boolean): Unit = perform(group, GroupCommand.SetJoinPolicy(closed))
+
+    /** Reads who may join a group of the user. */
+    suspend fun joinPolicy(group: String): JoinPolicy {
+        val reply = request(group, GroupCommand.ReadJoinPolicy) as Reply.FoundJoinPolicy
+        return JoinPolicy(reply.isClosed, reply.isLocked, reply.isCreator)
+    }
+
+    /** Gives the creator's rights to another member; only the creator may. Calls [onPending] if that is not yet in effect in all channels. */
+    suspend fun handOver(group: String, user: String, onPending: (Fence) -> Unit = {}): Unit = moderate(group, GroupCommand.HandOver(user), onPending)
+
+    /**
+     * Creates an invitation, which ends early if the user loses the permission `invite` that this needs.
+     *
+     * @param lifetime at most 365 days; by default, a week
+     * @param usesMax the number of users who may join; 0 for no limit
+     */
+    suspend fun createInvitation(group: String, lifetime: Duration? = null, usesMax: Int = 0): Invitation {
+        val command = GroupCommand.CreateInvitation(lifetime?.millis("lifetime"), usesMax.unsigned("usesMax"))
+        val reply = request(group, command) as Reply.FoundInvitations
+        return reply.invitations.single().toApi()
+    }
+
+    /** Lists valid invitations, oldest first: the user's own with the permission `invite`, and all with `manage`. */
+    suspend fun invitations(group: String): List<Invitation> =
+        (request(group, GroupCommand.ReadInvitations) as Reply.FoundInvitations).invitations.map { it.toApi() }
+
+    /** Ends one of the [invitations]. Its users stay members. Idempotent. */
+    suspend fun revokeInvitation(group: String, code: String): Unit = perform(group, GroupCommand.RevokeInvitation(code))
+
+    /** Reads the title and size of the group to which a code invites. Every invalid code is `forbidden`. */
+    suspend fun previewInvitation(group: String, code: String): InvitationPreview {
+        val reply = request(group, GroupCommand.PreviewInvitation(code)) as Reply.FoundPreview
+        return InvitationPreview(reply.title, reply.members.toLong(), reply.isMember)
+    }
+
+    /** Joins a group with a code. For a member it does nothing, so a retry spends no use. */
+    suspend fun acceptInvitation(group: String, code: String): Unit = perform(group, GroupCommand.AcceptInvitation(code))
 
     // Direct chats and the inbox
 
@@ -638,6 +683,18 @@ class Client private constructor(
     /** Returns those of [users] who are members, with their roles. Needs the permission `list_members`. */
     suspend fun findMembers(group: String, users: Collection<String>): List<Member> =
         (request(group, GroupCommand.FindMembers(users.toList())) as Reply.NamedMembers).members.map { it.toApi() }
+
+    /**
+     * Finds the members whose user name, or a word of whose display name, starts with [prefix]. Case and accents do not matter. Needs the
+     * permission `list_members`.
+     *
+     * @param channel finds only the members who can access it
+     * @param limit at most 100; 0 selects 20
+     */
+    suspend fun searchMembers(group: String, prefix: String, channel: String? = null, limit: Int = 0): MemberMatches {
+        val reply = request(group, GroupCommand.SearchMembers(prefix, channel, limit.unsigned("limit"))) as Reply.FoundMatches
+        return MemberMatches(reply.members.map { MemberMatch(it.user, it.displayName, it.roles) }, reply.isIncomplete)
+    }
 
     /** Returns by user whether 1 to 100 members are online. The group's presence must be visible. */
     suspend fun online(group: String, users: Collection<String>): Map<String, OnlineState> {

@@ -19,7 +19,7 @@ data class Rights(
     val mutedUntil: Instant?,
 )
 
-/** The channels in which a kick, a ban or a mute is not yet in effect, because their shard is unavailable. */
+/** The channels in which a kick, a ban, a mute or a handover is not yet in effect, because their shard is unavailable. */
 data class Fence(
     /** Up to 100 of them. */
     val pending: List<String>,
@@ -40,6 +40,22 @@ data class MemberPage(
     val next: String?,
     /** The number of members of the whole group. */
     val count: Long,
+)
+
+/** A member that a search has found. */
+class MemberMatch internal constructor(
+    val user: String,
+    /** Empty for none. */
+    val displayName: String,
+    val roles: List<String>,
+)
+
+/** The result of [Client.searchMembers]. */
+class MemberMatches internal constructor(
+    /** Sorted by the text that matched. */
+    val members: List<MemberMatch>,
+    /** Whether other members may match too. */
+    val isIncomplete: Boolean,
 )
 
 /** A user's profile. Unset fields are empty. */

@@ -119,7 +119,7 @@ sealed class ModerationMethods : FileMethods() {
         return (request(Command.InGroup(group, command)) as Reply.FoundReports).reports.map { it.toApi() }
     }
 
-    private suspend fun moderate(group: String, command: GroupCommand, onPending: (Fence) -> Unit) {
+    internal suspend fun moderate(group: String, command: GroupCommand, onPending: (Fence) -> Unit) {
         val fence = (request(Command.InGroup(group, command)) as Reply.Fenced).fence
         if (fence.pending.isNotEmpty()) onPending(Fence(fence.pending, fence.more.toInt()))
     }

@@ -28,12 +28,17 @@ import throng.GroupUnread
 import throng.Heading
 import throng.InboxEvent
 import throng.IndexedPage
+import throng.Invitation
+import throng.InvitationPreview
+import throng.JoinPolicy
 import throng.Kind
 import throng.ListedChannel
 import throng.ListedDevice
 import throng.LocalFile
 import throng.LogLevel
 import throng.Member
+import throng.MemberMatch
+import throng.MemberMatches
 import throng.MemberPage
 import throng.Mention
 import throng.MentionPage
@@ -161,6 +166,7 @@ private class Driver(
                 "members" -> client.members(group, optional("channel"), cursor, limit)
                 "member_count" -> client.memberCount(group)
                 "find_members" -> client.findMembers(group, list("users"))
+                "search_members" -> client.searchMembers(group, text("prefix"), optional("channel"), limit)
                 "online" -> client.online(group, list("users")).let { states -> list("users").map { states.getValue(it) } }
                 "profile" -> client.profile(text("user"))
                 "profiles" -> client.profiles(list("users"))
@@ -211,6 +217,20 @@ private class Driver(
             "report" -> client.report(group, channel, place("target"), ReportReason.valueOf(text("reason").uppercase()))
             "reports" -> client.reports(group, limit, list("reasons").map { ReportReason.valueOf(it.uppercase()) }, optional("sender"))
             "close_report" -> client.closeReport(group, channel, place("target"))
+            else -> invitations()
+        }
+
+    private suspend fun Arguments.invitations(): Any? =
+        when (op) {
+            "create_group_with_policy" -> client.createGroup(group, flag("closed"))
+            "set_join_policy" -> client.setJoinPolicy(group, flag("closed"))
+            "join_policy" -> client.joinPolicy(group)
+            "hand_over" -> client.handOver(group, text("user"))
+            "create_invitation" -> client.createInvitation(group, number("lifetime_ms")?.milliseconds, number("uses_max")?.toInt() ?: 0)
+            "invitations" -> client.invitations(group)
+            "revoke_invitation" -> client.revokeInvitation(group, text("code"))
+            "preview_invitation" -> client.previewInvitation(group, text("code"))
+            "accept_invitation" -> client.acceptInvitation(group, text("code"))
             else -> reactions()
         }
 
@@ -489,6 +509,11 @@ private fun Any.plain(): Any =
         is State.Closed -> "closed"
         is MemberPage -> mapOf("members" to members, "next" to next, "count" to count)
         is Member -> mapOf("user" to user, "roles" to roles)
+        is MemberMatches -> mapOf("members" to members, "incomplete" to isIncomplete)
+        is MemberMatch -> mapOf("user" to user, "display_name" to displayName, "roles" to roles)
+        is JoinPolicy -> mapOf("closed" to isClosed, "locked" to isLocked, "is_creator" to isCreator)
+        is Invitation -> mapOf("code" to code, "inviter" to inviter, "expires_ms" to expiresAt.toEpochMilli(), "uses" to uses, "uses_max" to usesMax)
+        is InvitationPreview -> mapOf("title" to title, "members" to members, "is_member" to isMember)
         is Profile -> mapOf("display_name" to displayName, "avatar_url" to avatarUrl, "data" to data)
         is Heading -> mapOf("title" to title, "topic" to topic)
         is NotifySetting -> mapOf("level" to level, "until_ms" to until?.toEpochMilli())
