@@ -15,6 +15,9 @@ pub const SERVER: &[&[Rewrite]] = &[
     crate::server::cases::user_state::threads::FAULTS,
     crate::server::cases::bans::FAULTS,
     crate::server::cases::reports::FAULTS,
+    crate::server::cases::directory::FAULTS,
+    crate::server::cases::join_policy::FAULTS,
+    crate::server::cases::invitations::FAULTS,
     crate::server::cases::filtering::FAULTS,
 ];
 

@@ -10,6 +10,8 @@ pub mod filtering;
 pub mod framing;
 pub mod groups;
 pub mod handshake;
+pub mod invitations;
+pub mod join_policy;
 pub mod lifecycle;
 pub mod limits;
 pub mod malformed;
@@ -35,6 +37,8 @@ pub fn cases(cases: &mut Cases) {
     moderation::cases(cases);
     bans::cases(cases);
     reports::cases(cases);
+    join_policy::cases(cases);
+    invitations::cases(cases);
     filtering::cases(cases);
     access::cases(cases);
     directory::cases(cases);

@@ -88,6 +88,9 @@ fn invisible_to_other_users(t: &Server) -> Check {
         frame!(ReadOnline { users: [&bob.user] }),
         frame!(ReadMessages { epoch: 1, seqs: [1] }),
         frame!(SetGroupProfile { fields: 1 }),
+        frame!(HandOver { user: bob.user }),
+        frame!(RevokeInvitation { code: "code" }),
+        frame!(SearchMembers { prefix: "b" }),
     ];
     requests.extend(
         [
@@ -97,6 +100,10 @@ fn invisible_to_other_users(t: &Server) -> Check {
             "ReadChannels",
             "ReadRights",
             "ReadUnread",
+            "SetJoinPolicy",
+            "ReadJoinPolicy",
+            "CreateInvitation",
+            "ReadInvitations",
         ]
         .map(Frame::new),
     );

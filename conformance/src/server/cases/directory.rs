@@ -1,6 +1,9 @@
-//! Listing channels, groups and members (§4.5, §4.7, §4.8).
+//! Listing channels, groups and members, and searching members (§4.5, §4.7, §4.8).
 use super::access::private;
-use super::groups::{beside, grant, on_channel, on_group, pair, pipeline, solo, sorted};
+use super::groups::{
+    beside, grant, on_channel, on_group, outsider_is_rejected, pair, pipeline, solo, sorted,
+};
+use super::messaging::faults::{reverse, set, succeed};
 use crate::prelude::*;
 
 /// The same for channels, groups and members (§9).
@@ -9,6 +12,13 @@ const PAGE_MAX: usize = 100;
 const PAGES_MAX: usize = 1000;
 /// Ascending by bytes, but not by any collation or in UTF-16.
 const NAMES: [&str; 7] = ["10", "9", "Z", "general", "é", "\u{ff5e}", "😀"];
+
+#[rustfmt::skip]
+pub const FAULTS: &[Rewrite] = &[
+    Rewrite::fault("MB-4.8-M5/names", "matches descend", |frame, _| reverse(frame, "MemberMatches", "members")),
+    Rewrite::fault("MB-4.8-M6/full", "every search is complete", |frame, _| set(frame, "MemberMatches", "incomplete", false)),
+    Rewrite::fault("MB-4.8-M7/", "a blank prefix is accepted", |frame, _| succeed(frame)),
+];
 
 pub fn cases(cases: &mut Cases) {
     name_lists(cases);
@@ -24,6 +34,14 @@ pub fn cases(cases: &mut Cases) {
         .also(&["PF-4.9-M1"]);
     cases.server("MB-4.8-M3/foreign-cursors", foreign_cursors);
     cases.server("MB-4.8-M4/finds-members-once", finds_members_once);
+    cases.server("MB-4.8-M1/search-needs-the-same", search_needs_the_same);
+    cases.server("MB-4.8-M5/names-and-their-words", names_and_their_words);
+    cases.server("MB-4.8-M5/channel-and-erasure", channel_and_erasure);
+    cases
+        .server("MB-4.8-M6/full-page-is-incomplete", full_page_is_incomplete)
+        .also(&["MB-4.8-M5"]);
+    cases.server("MB-4.8-M6/rename-and-kick", rename_and_kick);
+    cases.server("MB-4.8-M7/blank-prefix", blank_prefix);
 }
 
 fn name_lists(cases: &mut Cases) {
@@ -273,6 +291,113 @@ fn finds_members_once(t: &Server) -> Check {
         (found.list("members").len(), &found["count"]),
         (0, 2),
     )
+}
+
+fn search(room: &Room, prefix: &str) -> Frame {
+    frame!(SearchMembers {
+        group: room.group,
+        prefix
+    })
+}
+
+fn rename(session: &Session, display_name: &str) -> Check {
+    session
+        .ok(frame!(SetProfile { display_name }).with("fields", 1))
+        .map(drop)
+}
+
+/// Asserts the users of the first complete response, and returns it.
+fn finds(t: &Server, session: &Session, request: &Frame, users: &[&Session]) -> Check<Frame> {
+    let found = t.eventually(THIS, "a complete search", || {
+        let found = session.ok(request.clone())?;
+        Ok((!found.bool("incomplete")).then_some(found))
+    })?;
+    let expected = Vec::from_iter(users.iter().map(|session| &session.user));
+    t.equal(
+        THIS,
+        &request.to_string(),
+        found.column("members", "user"),
+        expected,
+    )?;
+    Ok(found)
+}
+
+fn search_needs_the_same(t: &Server) -> Check {
+    let request = frame!(SearchMembers { prefix: "a" });
+    let (alice, room) = outsider_is_rejected(t, &request)?;
+    let (bob, secret) = (t.user("bob")?, private(t, &room, &alice)?);
+    bob.ok(room.at(frame!(Join)))?;
+    bob.rejected(THIS, secret.at(request.clone()), "forbidden")?;
+    grant(t, &room, &bob, &["list_members"])?;
+    for hidden in [secret, beside(&room, "none")] {
+        bob.rejected(THIS, hidden.at(request.clone()), "channel_unknown")?;
+    }
+    bob.accepted(THIS, room.at(request)).map(drop)
+}
+
+fn names_and_their_words(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    let (carol, outsider) = (t.user("carol")?, t.user("dave")?);
+    carol.ok(room.at(frame!(Join)))?;
+    rename(&alice, "John  Smith Smyth")?;
+    rename(&bob, "Anne-Marie Sméagol")?;
+    rename(&carol, "張小明")?;
+    rename(&outsider, "Smith")?;
+    let expect = |prefix: &str, users: &[&Session]| finds(t, &alice, &search(&room, prefix), users);
+    expect(&t.name(""), &[&alice, &bob, &carol])?;
+    expect("SM", &[&bob, &alice])?;
+    expect(" john   sm ", &[&alice])?;
+    expect("ｍａｒｉｅ smea", &[&bob])?;
+    expect("arie", &[])?;
+    expect("alice", &[])?;
+    expect("张小", &[&carol])?;
+    let members = [table! { number: carol.number, display_name: "張小明" }];
+    t.fields(THIS, &expect("小明", &[&carol])?.fields, table! { members })
+}
+
+fn channel_and_erasure(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    let request = search(&room, &t.name(""));
+    finds(t, &alice, &room.at(request.clone()), &[&alice, &bob])?;
+    finds(
+        t,
+        &alice,
+        &private(t, &room, &alice)?.at(request.clone()),
+        &[&alice],
+    )?;
+    t.fixture("erase_user", json!({ "user": bob.user }))?;
+    finds(t, &alice, &request, &[&alice]).map(drop)
+}
+
+fn full_page_is_incomplete(t: &Server) -> Check {
+    let (alice, _bob, room) = pair(t)?;
+    let found = alice.ok(search(&room, &t.name("")).with("limit", 1))?;
+    t.check(
+        "MB-4.8-M5",
+        found.list("members").len() <= 1,
+        "a page exceeds its limit",
+    )?;
+    t.fields(THIS, &found, table! { incomplete: true })
+}
+
+fn rename_and_kick(t: &Server) -> Check {
+    let (alice, bob, room) = pair(t)?;
+    let (old, new) = (search(&room, &t.name("old")), search(&room, &t.name("new")));
+    rename(&bob, old.str("prefix"))?;
+    finds(t, &alice, &old, &[&bob])?;
+    rename(&bob, new.str("prefix"))?;
+    finds(t, &alice, &old, &[])?;
+    finds(t, &alice, &new, &[&bob])?;
+    alice.ok(room.at(frame!(Kick { user: bob.user })))?;
+    finds(t, &alice, &new, &[]).map(drop)
+}
+
+fn blank_prefix(t: &Server) -> Check {
+    let (alice, room) = solo(t)?;
+    for prefix in ["", " \u{3000}", "\u{301}"] {
+        alice.rejected(THIS, search(&room, prefix), "invalid_field")?;
+    }
+    Ok(())
 }
 
 /// The names on all pages of a `ReadChannels` or `ReadGroups`.

@@ -132,6 +132,21 @@ pub fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {
     }
 }
 
+/// Turns every fatal error into a success.
+pub fn succeed(frame: &mut Frame) {
+    if frame.is("Error") && frame["class"] == "Fatal" {
+        *frame = frame!(Done {
+            request: frame["request"]
+        });
+    }
+}
+
+pub fn reverse(frame: &mut Frame, name: &str, list: &str) {
+    if frame.is(name) {
+        frame.list_mut(list).reverse();
+    }
+}
+
 pub(super) fn set_in_entries(frame: &mut Frame, field: &str, value: impl ToValue) {
     for index in 0..frame.list("entries").len() {
         frame.set(&format!("entries.{index}.{field}"), &value);
