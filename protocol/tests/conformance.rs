@@ -12,6 +12,7 @@ mod hidden;
 mod hot_channels;
 mod inbox;
 mod inbox_stream;
+mod invitations;
 mod json;
 mod listing;
 mod lists;

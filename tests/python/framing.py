@@ -31,7 +31,7 @@ TYPISTS_NAMED_MAX = 3
 ONLINE_USERS_MAX = 100
 MODIFY, EXPAND = 2, 5
 
-NAMES = {"group", "channel_name", "user", "sender", "device", "by"}
+NAMES = {"group", "channel_name", "user", "sender", "device", "by", "inviter"}
 CURSOR_BYTES_MAX = 16_384
 MENTIONS_PAGE_MAX = 50
 CHANNELS_LISTED_MAX = 100
@@ -70,7 +70,8 @@ REQUESTS = {
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
     "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
     "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts", "PrepareUpload", "ReadFiles", "Search",
-    "UpdateThread", "ReadThreads",
+    "UpdateThread", "ReadThreads", "CreateGroupWithPolicy", "SetJoinPolicy", "ReadJoinPolicy", "HandOver",
+    "CreateInvitation", "ReadInvitations", "RevokeInvitation", "PreviewInvitation", "AcceptInvitation", "SearchMembers",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -150,7 +151,7 @@ def check(schema, name: str, fields: dict):
         for field in notification_fields.invalid_fields(name, fields, _is_name):
             refuse("invalid_field", field)
         return
-    to_group = name in ("Signal", "Signalled", "ReadMembers", "SetGroupProfile") and fields["channel"] == ""
+    to_group = name in ("Signal", "Signalled", "ReadMembers", "SearchMembers", "SetGroupProfile") and fields["channel"] == ""
     for field, kind in schema.tables[name]:
         if not (to_group and field == "channel") and not (name in ("Search", "ReadReports") and (field, fields[field]) == ("sender", "")):
             _check_field(schema, field, kind, fields[field], refuse)
@@ -496,7 +497,7 @@ def _check_field(schema, field, kind, value, refuse):
             refuse("invalid_field", field)
         for one in value:
             for inner, inner_kind in schema.tables[kind[1:-1]]:
-                if (field, inner) in (("opens", "channel"), ("reports", "sender"), ("bans", "by")) and one[inner] == "":
+                if (field, inner) in (("opens", "channel"), ("reports", "sender"), ("bans", "by"), ("invitations", "inviter")) and one[inner] == "":
                     continue
                 _check_field(schema, inner, inner_kind, one[inner], refuse)
 

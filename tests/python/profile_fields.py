@@ -1,14 +1,19 @@
-"""The limits of the frames about members and profiles (SPEC.md §4.8, §4.9, Appendix C)."""
+"""The limits of the frames about members, profiles and invitations (SPEC.md §4.8, §4.9, §4.14, Appendix C)."""
 
 import unicodedata
 from collections.abc import Callable
 
-BYTES_MAX = {"display_name": 256, "avatar_url": 1_024, "data": 1_024, "title": 256, "topic": 1_024, "cursor": 512, "next": 512}
+BYTES_MAX = {
+    "display_name": 256, "avatar_url": 1_024, "data": 1_024, "title": 256, "topic": 1_024,
+    "cursor": 512, "next": 512, "prefix": 256, "code": 64,
+}
 COUNTS_MAX = {
     "Capabilities": {"requests": 256},
     "ReadMembers": {},
     "Members": {"members": 100, "roles": 32},
     "FindMembers": {"users": 100},
+    "SearchMembers": {},
+    "MemberMatches": {"members": 100, "roles": 32},
     "ReadProfiles": {"users": 64},
     "Profiles": {"profiles": 64},
     "SetProfile": {},
@@ -16,16 +21,25 @@ COUNTS_MAX = {
     "GroupProfile": {"channels": 100},
     "SetGroupProfile": {},
     "ProfilesChanged": {"users": 100, "groups": 100},
+    "CreateInvitation": {},
+    "Invitations": {"invitations": 1_000},
+    "RevokeInvitation": {},
+    "PreviewInvitation": {},
+    "InvitationPreview": {},
+    "AcceptInvitation": {},
 }
 # The fields that the bits of `fields` select, lowest first.
 WRITTEN = {"SetProfile": ("display_name", "avatar_url", "data"), "SetGroupProfile": ("title", "topic")}
 PAGE_MAX = 100
+INVITATION_LIFETIME_S_MAX = 31_536_000
 
 
 def invalid_field(name: str, fields: dict, is_name: Callable[[str], bool]) -> str | None:
     """The first invalid field of a frame in COUNTS_MAX, or None."""
-    if name == "ReadMembers" and fields["limit"] > PAGE_MAX:
+    if name in ("ReadMembers", "SearchMembers") and fields["limit"] > PAGE_MAX:
         return "limit"
+    if name == "CreateInvitation" and fields["lifetime_s"] > INVITATION_LIFETIME_S_MAX:
+        return "lifetime_s"
     if name == "ReadProfiles" and not fields["users"]:
         return "users"
     if name not in WRITTEN:

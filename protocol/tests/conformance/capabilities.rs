@@ -85,7 +85,8 @@ fn count_members(client: &mut Client) -> OpId {
 fn an_edge_lists_its_newer_requests_directly_before_welcome() {
     let requests = vec![
         68, 70, 71, 73, 74, 76, 78, 80, 81, 82, 83, 85, 86, 89, 92, 95, 97, 98, 101, 102, 104, 105, 107, 108,
-        109, 111, 113, 116, 117, 118, 121, 129, 131, 133, 135, 136,
+        109, 111, 113, 116, 117, 118, 121, 129, 131, 133, 135, 136, 139, 140, 141, 143, 144, 145, 147, 148,
+        150, 151,
     ];
     assert_eq!(
         opening(true),

@@ -127,6 +127,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| super::threads::fields(message))
         .or_else(|| super::files::fields(message))
         .or_else(|| super::search::fields(message))
+        .or_else(|| super::invitations::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,

@@ -71,6 +71,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("threads", super::threads::malformed()),
         ("files", super::files::malformed()),
         ("search", super::search::malformed()),
+        ("invitations", super::invitations::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

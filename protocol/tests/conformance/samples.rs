@@ -103,6 +103,7 @@ pub fn all() -> Vec<Sample> {
         super::threads::samples(),
         super::files::samples(),
         super::search::samples(),
+        super::invitations::samples(),
         rest(),
     ]
     .concat()

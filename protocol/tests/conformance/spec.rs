@@ -135,6 +135,21 @@ fn the_limit_table_matches_the_constants() {
         ("CAPABILITIES_MAX", long(limits::CAPABILITIES_MAX)),
         ("MEMBERS_MAX", long(limits::MEMBERS_MAX)),
         ("MEMBERS_CURSOR_BYTES_MAX", long(limits::MEMBERS_CURSOR_BYTES_MAX)),
+        ("NAME_MATCHES_DEFAULT", long(limits::NAME_MATCHES_DEFAULT)),
+        (
+            "INVITATION_CODE_BYTES_MAX",
+            long(limits::INVITATION_CODE_BYTES_MAX),
+        ),
+        ("INVITATIONS_MAX", long(limits::INVITATIONS_MAX)),
+        ("MEMBER_INVITATIONS_MAX", long(limits::MEMBER_INVITATIONS_MAX)),
+        (
+            "INVITATION_LIFETIME_S_DEFAULT",
+            limits::INVITATION_LIFETIME_S_DEFAULT.into(),
+        ),
+        (
+            "INVITATION_LIFETIME_S_MAX",
+            limits::INVITATION_LIFETIME_S_MAX.into(),
+        ),
         ("DISPLAY_NAME_BYTES_MAX", long(limits::DISPLAY_NAME_BYTES_MAX)),
         ("AVATAR_URL_BYTES_MAX", long(limits::AVATAR_URL_BYTES_MAX)),
         ("PROFILE_DATA_BYTES_MAX", long(limits::PROFILE_DATA_BYTES_MAX)),
