@@ -32,6 +32,7 @@ mod history_cache;
 mod import;
 mod inbox;
 mod incarnation;
+mod invitations;
 mod joins;
 mod leaders;
 pub(crate) mod list_notifier;
@@ -45,6 +46,7 @@ mod message;
 mod meta;
 mod missed;
 mod moderation;
+mod name_search;
 mod node;
 mod notifications;
 mod online;
@@ -90,7 +92,7 @@ fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
     let creates = matches!(
         request,
         Request::Group {
-            request: GroupRequest::CreateGroup { .. },
+            request: GroupRequest::CreateGroup { .. } | GroupRequest::CreateWithPolicy { .. },
             ..
         }
     );
@@ -178,6 +180,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
         Request::Search(request) => search::execute(ctx, *request).await,
         Request::Suspensions(request) => suspensions::execute(ctx, *request).await,
         Request::Import(request) => import::execute(ctx, *request).await,
+        Request::Names(request) => name_search::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

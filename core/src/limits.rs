@@ -365,6 +365,18 @@ pub const INBOX_ROW_BYTES: usize = 512;
 /// The maximum number of inbox versions that a presence lane reads from one view, which takes about a millisecond.
 pub const INBOX_HINTS_BATCH: usize = 200;
 
+/// A search by name reads all members of a group up to this size at once, which takes fewer round trips than the index.
+pub(crate) const NAME_SEARCH_SMALL_GROUP: u64 = 256;
+
+/// It reads all members of a group up to this size if the index has too many candidates, so that the answer is always complete.
+pub(crate) const NAME_SEARCH_MEMBERS_MAX: u64 = 8_192;
+
+/// The candidates that it checks in a larger group: tens of milliseconds. Among a million users, that fills the largest page.
+pub(crate) const NAME_SEARCH_CANDIDATES_MAX: u64 = 16_384;
+
+/// The records of one of its reads, during which a shard applies nothing: a few milliseconds.
+pub(crate) const NAME_SEARCH_STEP_RECORDS: usize = 1_024;
+
 /// The pause between two purge steps, in which a shard that is removing a large channel serves its other channels.
 pub const PURGE_STEP_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use throng_protocol::cluster::events::Webhook;
 use throng_protocol::cluster::import::ImportReply;
+use throng_protocol::cluster::invitations::InvitationReply;
 use throng_protocol::cluster::push::PushReply;
 use throng_protocol::cluster::reactions::ReactionState;
 use throng_protocol::cluster::response::{Appended, Changed};
@@ -50,7 +51,6 @@ from_reply! {
     AppOutcome: Reply::App(outcome) => outcome;
     Appended: Reply::Appended { epoch, seq, ts, repeat } => Self { epoch, seq, ts, repeat };
     Banned: Reply::Bans(BanOutcome::Banned { banned, removed, version, sent }) => Self { banned, removed, version, sent };
-    Capped: Reply::Done => Self::Changed, Reply::Group { .. } => Self::Created;
     Changed: Reply::Changed { epoch, seq, ts, repeat, before } => Self { epoch, seq, ts, repeat, before };
     Channel: Reply::Channel { info, created } => Self(info, created);
     Delivered: Reply::Done => Self::Applied, Reply::OutOfOrder { expected } => Self::OutOfOrder { expected };
@@ -61,6 +61,7 @@ from_reply! {
     Generation: Reply::Generation(generation) => Self(generation);
     Group: Reply::Group { .. } => Self;
     ImportReply: Reply::Import(reply) => reply;
+    InvitationReply: Reply::Invitations(reply) => *reply;
     Joined: Reply::Joined { joined } => Self::All { joined },
         Reply::Bans(BanOutcome::Joined { joined, banned }) => Self::ExceptBanned { joined, banned };
     Membership: Reply::Membership { .. } => Self;
@@ -83,12 +84,6 @@ pub(crate) struct Banned {
     pub removed: u32,
     pub version: u64,
     pub sent: Vec<Outgoing>,
-}
-
-/// The effect of a command on a capped group.
-pub(crate) enum Capped {
-    Created,
-    Changed,
 }
 
 /// A channel, and whether the command created it.

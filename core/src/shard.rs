@@ -17,6 +17,7 @@ pub(crate) mod inbox_updates;
 pub(crate) mod indexer;
 mod leader_task;
 mod observer;
+pub(crate) mod name_index;
 mod outbox;
 mod publications;
 mod purge;

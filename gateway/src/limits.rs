@@ -438,6 +438,9 @@ pub(crate) const INBOX_READ_COST: u32 = 4;
 /// The cost of a `Report` or `ReadReports` under [`LOOKUPS_RATE`], which thus allows 20 a second: each may scan its group's queue.
 pub(crate) const REPORT_COST: u32 = 10;
 
+/// The cost of a `SearchMembers` under [`LOOKUPS_RATE`], which thus allows 10 a second: fast typing. Each may check thousands of users.
+pub(crate) const MEMBER_SEARCH_COST: u32 = 20;
+
 /// The cost of a `ReadReceipts` under [`LOOKUPS_RATE`], which thus allows 10 a second: each may read 500 members' records on many shards.
 pub(crate) const RECEIPTS_READ_COST: u32 = 20;
 

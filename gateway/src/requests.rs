@@ -15,6 +15,7 @@ mod groups;
 mod hidden;
 mod history;
 mod inbox;
+mod invitations;
 mod members;
 mod memberships;
 mod mentions;

@@ -34,6 +34,8 @@ mod identity;
 pub mod import;
 pub mod inbox;
 mod inventory;
+#[doc(hidden)]
+pub mod invitations;
 mod leaders;
 mod legacy_update;
 mod list_update;
@@ -44,6 +46,8 @@ mod mention;
 pub mod mentions;
 #[doc(hidden)]
 pub mod moderation;
+#[doc(hidden)]
+pub mod names;
 mod nodes;
 pub(crate) mod notify;
 mod pages;
@@ -410,7 +414,7 @@ pub struct GroupInfo {
     pub default_channel: Option<ChannelId>,
     #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
-    /// Whether users cannot join by themselves, so that only the app's back end adds members.
+    /// Whether users cannot join without an invitation.
     pub closed: bool,
     /// The interval between its list updates, in seconds; 0 for the default.
     #[serde(with = "encoding::Since::<3>")]
@@ -423,6 +427,9 @@ pub struct GroupInfo {
     /// The only reactions that it allows; `None` if it allows all.
     #[serde(with = "encoding::Since::<4>")]
     pub allowed_reactions: Option<Vec<crate::model::ReactionName>>,
+    /// Whether it accepts invitations although it is closed.
+    #[serde(with = "encoding::Since::<5>")]
+    pub accepts_invitations: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
-//! Listing, counting and looking up the members of a group.
+//! Listing, counting, looking up and searching the members of a group.
 
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserId, UserNumber};
 use throng_protocol::limits::MEMBERS_MAX;
-use throng_protocol::message::{self, FindMembers, ReadMembers, UNSENT};
+use throng_protocol::message::{self, FindMembers, ReadMembers, SearchMembers, UNSENT};
 
 use crate::client::Client;
 use crate::error::RequestError;
@@ -66,7 +66,87 @@ impl MemberQuery {
     }
 }
 
+/// A search for members. The default finds up to 20 in the whole group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberSearch {
+    prefix: String,
+    channel: Option<ChannelId>,
+    limit: u32,
+}
+
+impl MemberSearch {
+    /// Finds the members whose user name, or a word of whose display name, starts with `prefix`. Case and accents do
+    /// not matter.
+    pub fn new(prefix: impl Into<String>) -> Self {
+        Self {
+            prefix: prefix.into(),
+            channel: None,
+            limit: 0,
+        }
+    }
+
+    /// Finds only the members who can access this channel.
+    #[must_use]
+    pub fn channel(mut self, channel: ChannelId) -> Self {
+        self.channel = Some(channel);
+        self
+    }
+
+    /// Sets the most matches, at most 100.
+    #[must_use]
+    pub fn limit(mut self, limit: u32) -> Self {
+        self.limit = limit;
+        self
+    }
+}
+
+/// A member that a search has found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberMatch {
+    /// The user's name.
+    pub user: UserId,
+    /// The user's numeric id.
+    pub number: UserNumber,
+    /// The display name; empty for none.
+    pub display_name: String,
+    /// The member's roles in the group.
+    pub roles: Vec<RoleId>,
+}
+
+/// The result of [`Client::search_members`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberMatches {
+    /// The members, sorted by the text that matched.
+    pub members: Vec<MemberMatch>,
+    /// Whether other members may match too. A longer prefix finds them.
+    pub incomplete: bool,
+}
+
 impl Client {
+    /// Searches a group's members by name, as for the completion of a mention. Requires the permission `list_members`.
+    pub async fn search_members(&self, group: &GroupId, search: MemberSearch) -> Result<MemberMatches, RequestError> {
+        let search = SearchMembers {
+            request: UNSENT,
+            group: group.clone(),
+            channel: search.channel,
+            prefix: search.prefix,
+            limit: search.limit,
+        };
+        let response = self.call(search).await?;
+        let members = response.members.into_iter().map(|found| MemberMatch {
+            user: found.member.user,
+            number: found.member.number,
+            display_name: found.display_name,
+            roles: found.member.roles,
+        });
+        Ok(MemberMatches {
+            members: members.collect(),
+            incomplete: response.incomplete,
+        })
+    }
+
     /// Reads a page of a group's members. Requires the permission `list_members`.
     pub async fn members(&self, group: &GroupId, query: MemberQuery) -> Result<MemberPage, RequestError> {
         let read = ReadMembers {

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::invitations::JoinPolicy;
 use throng_protocol::cluster::{
     AccessChange, CAPPED_CHANNELS_MAX, CappedRequest, FenceRequest, GROUPS_PAGE_MAX, GroupInfo, GroupKind,
     GroupLimits, GroupRequest, RuleChange, ShardRequest,
@@ -16,15 +17,15 @@ use throng_protocol::rpc;
 use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{self, Input, Names, Parameters, clearable};
+use crate::input::{self, Input, Names, Parameters, clearable, non_null};
 use crate::list_updates::ListUpdates;
 use crate::moderation::remove_override;
 #[cfg(test)]
-use crate::openapi::responses::{Committed, NoGroup};
+use crate::openapi::responses::{Committed, NoGroup, NoMember};
 use crate::presence::PresenceVisibility;
 use crate::rate_limits::remove_deleted;
 use crate::replies::{FenceAck, call_fenced};
-use crate::user_numbers::number;
+use crate::user_numbers::{member_number, number};
 
 /// A group to create.
 #[derive(Debug, Deserialize)]
@@ -37,6 +38,11 @@ pub struct NewGroup {
     /// Makes it a capped group of at most this many members; by default it is a super group. Needs cluster version 3.
     #[cfg_attr(test, schema(minimum = 1, maximum = 500))]
     members_max: Option<u32>,
+    /// The join policy from the group's first moment. By default it is open, or closed with invitations if the app has `private_groups`
+    /// on. Needs cluster version 5.
+    #[serde(default, deserialize_with = "non_null")]
+    #[cfg_attr(test, schema(value_type = Policy, required = false))]
+    policy: Option<Policy>,
 }
 
 /// An update of a group. An omitted field is kept.
@@ -48,6 +54,10 @@ pub struct GroupPatch {
     #[serde(default, deserialize_with = "clearable")]
     #[cfg_attr(test, schema(value_type = Option<u32>, minimum = 1, maximum = 500))]
     members_max: Option<Option<u32>>,
+    /// Hands the group over to this member. The previous creator stays as an ordinary member. Needs cluster version 5.
+    #[serde(default, deserialize_with = "non_null")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "bob"))]
+    creator: Option<UserId>,
 }
 
 /// The kind of a group.
@@ -72,7 +82,7 @@ pub struct Group {
     group: String,
     /// The version of the group's members and channels; increases with every change.
     version: u64,
-    /// The creator, while a member. From cluster version 3 on, `null` for good once the creator is kicked or erased.
+    /// The creator, while a member. From cluster version 3 on, `null` once the creator is kicked or erased, until a hand-over.
     creator: Option<String>,
     /// The number of members.
     members: u64,
@@ -127,6 +137,23 @@ pub struct Groups {
 pub struct Policy {
     /// How users become members.
     join: Join,
+    /// Whether a closed group accepts invitations, and its managers may open it; default `false`. A response has it only if it is `true`.
+    /// Needs cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invitations: Option<bool>,
+}
+
+impl Policy {
+    fn parse(self) -> Result<JoinPolicy, ApiError> {
+        match (self.join, self.invitations) {
+            (Join::Open, Some(false)) => {
+                Err(ApiError::invalid("an open group always accepts invitations; omit `invitations`"))
+            }
+            (Join::Open, _) => Ok(JoinPolicy::Open),
+            (Join::Closed, Some(true)) => Ok(JoinPolicy::Invitation),
+            (Join::Closed, _) => Ok(JoinPolicy::Locked),
+        }
+    }
 }
 
 /// How users become members.
@@ -136,7 +163,7 @@ pub struct Policy {
 pub enum Join {
     /// The app adds members, and any user of the app may join from a client.
     Open,
-    /// Only the app adds members.
+    /// Only the app adds members, unless the policy has `invitations`.
     Closed,
 }
 
@@ -224,7 +251,7 @@ impl From<Limits> for GroupLimits {
 
 /// Create a group
 ///
-/// Idempotent for the same creator. An existing group keeps its kind and cap.
+/// Idempotent for the same creator. An existing group keeps its kind, cap and join policy.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}",
@@ -232,7 +259,7 @@ impl From<Limits> for GroupLimits {
     request_body = NewGroup,
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = CONFLICT, description = "The group exists with a different creator"),
+        (status = CONFLICT, description = "The group exists with a different creator, or is open although `policy` is closed"),
     ),
 ))]
 pub async fn put_group(
@@ -241,11 +268,15 @@ pub async fn put_group(
     Names(group): Names<GroupId>,
     Input(new): Input<NewGroup>,
 ) -> Result<Json<Group>, ApiError> {
+    let policy = new.policy.map(Policy::parse).transpose()?;
     let number = number(&api, &caller.app, &new.creator).await?;
     let user = new.creator;
-    let request = match new.members_max {
-        None => rpc!(GroupRequest::CreateGroup { user, number }).of(&caller.app, &group),
-        Some(members_max) => rpc!(CappedRequest::Create {
+    let request = match (policy, new.members_max) {
+        (Some(policy), members_max) => {
+            rpc!(GroupRequest::CreateWithPolicy { user, number, members_max, policy }).of(&caller.app, &group)
+        }
+        (None, None) => rpc!(GroupRequest::CreateGroup { user, number }).of(&caller.app, &group),
+        (None, Some(members_max)) => rpc!(CappedRequest::Create {
             user,
             number,
             members_max,
@@ -256,7 +287,7 @@ pub async fn put_group(
     group_response(&api, &caller, group).await
 }
 
-/// Change the kind or cap of a group
+/// Change the kind, cap or creator of a group
 ///
 /// The change holds for every message that is sent after the response. Idempotent. Needs cluster version 3.
 #[cfg_attr(test, utoipa::path(
@@ -266,7 +297,7 @@ pub async fn put_group(
     responses(
         (status = OK, description = "The group", body = Group),
         (status = FORBIDDEN, description = "The group is a direct chat, or has too many members or channels"),
-        NoGroup,
+        NoMember,
     ),
 ))]
 pub async fn update_group(
@@ -275,6 +306,14 @@ pub async fn update_group(
     Names(group): Names<GroupId>,
     Input(patch): Input<GroupPatch>,
 ) -> Result<Json<Group>, ApiError> {
+    if let Some(user) = patch.creator {
+        let number = member_number(&api, &caller.app, &group, &user).await?;
+        let request = rpc!(FenceRequest::HandOver { user, number, by: None }).of(&caller.app, &group);
+        if !call_fenced(&api, request).await?.done {
+            let text = "the group is handed over, but the previous creator still has the rights in some channels; retry";
+            return Err(ApiError::new(Code::Unavailable, text));
+        }
+    }
     if let Some(members_max) = patch.members_max {
         api.call(rpc!(CappedRequest::SetCap(members_max)).of(&caller.app, &group))
             .await?;
@@ -405,8 +444,8 @@ pub async fn set_limits(
 
 /// Set the join policy of a group
 ///
-/// A new group is `open`. In a `closed` group, a client's join request fails with `forbidden`; existing
-/// members stay.
+/// In a `closed` group, a client's join request fails with `forbidden`; existing members stay. Without
+/// `invitations`, closing a group also ends its invitations, and no member can open it again.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/policy",
@@ -417,15 +456,17 @@ pub async fn set_policy(
     State(api): State<Api>,
     caller: Caller,
     Names(group): Names<GroupId>,
-    Input(Policy { join }): Input<Policy>,
+    Input(policy): Input<Policy>,
 ) -> Result<Json<FenceAck>, ApiError> {
-    let closed = matches!(join, Join::Closed);
-    let request = rpc!(FenceRequest::ChangeAccess {
-        change: AccessChange::SetClosed { closed },
-        by: None,
-    })
-    .of(&caller.app, &group);
-    Ok(Json(call_fenced(&api, request).await?))
+    let request = match policy.parse()? {
+        policy @ JoinPolicy::Invitation => rpc!(FenceRequest::SetJoinPolicy { policy, by: None }),
+        // Every cluster version has this request.
+        policy => rpc!(FenceRequest::ChangeAccess {
+            change: AccessChange::SetClosed { closed: policy == JoinPolicy::Locked },
+            by: None,
+        }),
+    };
+    Ok(Json(call_fenced(&api, request.of(&caller.app, &group)).await?))
 }
 
 async fn group_response(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>, ApiError> {
@@ -442,6 +483,7 @@ async fn group_response(api: &Api, caller: &Caller, group: GroupId) -> Result<Js
         presence_visible,
         kind,
         allowed_reactions,
+        accepts_invitations,
         ..
     } = api.call(request).await?;
     Ok(Json(Group {
@@ -454,6 +496,7 @@ async fn group_response(api: &Api, caller: &Caller, group: GroupId) -> Result<Js
         limits: Limits::effective(limits, kind),
         policy: Policy {
             join: if closed { Join::Closed } else { Join::Open },
+            invitations: accepts_invitations.then_some(true),
         },
         list_updates: ListUpdates::stored(list_interval_s),
         presence: PresenceVisibility {

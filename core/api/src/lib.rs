@@ -43,6 +43,7 @@ mod groups;
 mod history;
 mod import;
 mod input;
+mod invitations;
 mod key;
 mod key_cache;
 mod limits;
@@ -54,6 +55,7 @@ mod message_options;
 mod messages;
 #[doc(hidden)]
 pub mod moderation;
+mod name_search;
 mod notifications;
 mod objects;
 mod openapi;

@@ -26,7 +26,7 @@ use crate::user_numbers::member_number;
 #[serde(deny_unknown_fields)]
 pub struct NewRole {
     /// `send`, `expand`, `modify_others`, `recall_others`, `delete_messages`, `create_channels`, `kick`, `mute`, `mention_all`, `manage`,
-    /// `list_members`.
+    /// `list_members`, and from cluster version 5 on `react` and `invite`.
     #[cfg_attr(test, schema(example = json!(["recall_others", "mute"])))]
     permissions: Vec<String>,
 }
@@ -205,6 +205,6 @@ mod tests {
             names(Permissions::EVERYONE),
             ["send", "expand", "create_channels"]
         );
-        assert_eq!(names(Permissions::ALL).len(), Permissions::NAMES.len());
+        assert_eq!(names(Permissions::ALL).len(), Permissions::NAMES.len() + 1);
     }
 }

@@ -67,8 +67,8 @@ macro_rules! with_actor {
         #[cfg_attr(test, derive(utoipa::ToSchema))]
         $vis struct $name {
             $($fields)*
-            /// The member who imposed or lifted the sanction; null for the app. Absent without a sanction, and for one from before cluster
-            /// version 5. The name of an erased user is replaced.
+            /// The member who imposed or lifted the sanction, or with `member.joined` the inviter; null for the app. Absent otherwise, and
+            /// before cluster version 5. The name of an erased user is replaced.
             #[serde(skip_serializing_if = "Option::is_none")]
             #[cfg_attr(test, schema(value_type = Option<String>))]
             pub(crate) by: Option<serde_json::Value>,

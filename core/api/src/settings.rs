@@ -36,6 +36,8 @@ pub struct Settings {
     search: bool,
     /// How long a report keeps its copy of the message, in seconds; 0 keeps none.
     report_evidence_seconds: u32,
+    /// Whether new groups are closed, with invitations, unless their creation names a join policy.
+    private_groups: bool,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -70,6 +72,10 @@ pub struct SettingsPatch {
     #[cfg_attr(test, schema(maximum = 31_536_000))]
     #[serde(default, deserialize_with = "clearable")]
     report_evidence_seconds: Option<Option<u32>>,
+    /// Whether new groups are closed, with invitations, unless their creation names a join policy; default `false`. It applies to clients
+    /// and to this API. `true` needs cluster version 5.
+    #[serde(default, deserialize_with = "clearable")]
+    private_groups: Option<bool>,
 }
 
 /// Get the settings of the app
@@ -113,6 +119,7 @@ pub async fn update_settings(
         read_receipts: patch.read_receipts,
         search: patch.search,
         report_evidence_s: patch.report_evidence_seconds,
+        private_groups: patch.private_groups,
     };
     let reader = Reader::new(api.cluster.clone(), app.clone());
     let settings = settings(&api, rpc!(ProfileRequest::SetSettings { app, update })).await?;
@@ -133,5 +140,6 @@ async fn settings(api: &Api, request: Rpc<AppSettings>) -> Result<Json<Settings>
         read_receipts: settings.read_receipts,
         search: settings.search,
         report_evidence_seconds: settings.evidence_lifetime_s(),
+        private_groups: settings.private_groups,
     }))
 }

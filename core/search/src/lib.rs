@@ -5,6 +5,8 @@
 
 mod document;
 mod engine;
+#[doc(hidden)]
+pub mod names;
 mod query;
 #[cfg(test)]
 mod tests;

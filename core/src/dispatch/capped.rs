@@ -26,7 +26,6 @@ pub(super) async fn execute(
 ) -> ReplyResult {
     let replica = ctx.cluster.group_replica(group.app, group.group)?;
     confirm_support(ctx, &replica).await?;
-    let mut creator = None;
     let change = match request {
         CappedRequest::OpenDirect(pair) => {
             return open(ctx, &replica, group, pair, matches!(peer, PeerId::Edge(_))).await;
@@ -36,12 +35,7 @@ pub(super) async fn execute(
             number,
             members_max,
         } => {
-            creator = Some((user.clone(), number));
-            CappedChange::Create {
-                user,
-                number,
-                members_max,
-            }
+            return management::create_group(ctx, peer, group, (user, number), Some(members_max), None).await;
         }
         CappedRequest::SetCap(members_max) => CappedChange::SetCap(members_max),
         CappedRequest::SetBlock { pair, blocked } => CappedChange::SetBlock {
@@ -50,11 +44,8 @@ pub(super) async fn execute(
             proposed_ms: ctx.cluster.now_ms(),
         },
     };
-    match extract(replica.propose(command(group, change)).await?)? {
-        reply::Capped::Changed => await_shards(&replica, group).await?,
-        // A new group has no channel yet.
-        reply::Capped::Created => list_notifier::notify(ctx, group.app, creator.as_slice()),
-    }
+    reply::done(replica.propose(command(group, change)).await?)?;
+    await_shards(&replica, group).await?;
     Ok(Reply::Done)
 }
 

@@ -13,10 +13,10 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
-use throng_state::command::{Command, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
+use throng_state::command::{Command, JoinChange, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
 use throng_state::{Outgoing, query};
 
-use super::{Context, list_notifier, outage, upgrade};
+use super::{Context, invitations, list_notifier, outage, upgrade};
 use crate::limits::FENCE_TIMEOUT;
 use crate::refusal::refused;
 use crate::reply::{self, extract};
@@ -32,6 +32,8 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
             | FenceRequest::ArchiveChannel { by: Some(_), .. }
             | FenceRequest::SetRetention { by: Some(_), .. }
             | FenceRequest::ChangeAccess { by: Some(_), .. }
+            | FenceRequest::HandOver { by: Some(_), .. }
+            | FenceRequest::SetJoinPolicy { by: Some(_), .. }
     );
     let affected_users = affected_users(&request);
     let needs_epoch = matches!(
@@ -127,6 +129,7 @@ fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
 
 #[expect(clippy::too_many_lines, reason = "a list: an arm for each request")]
 fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) -> ManagementCommand {
+    let joins = |change| invitations::command(GroupRef { app: &app, group: &group }, proposed_ms, change);
     match request {
         FenceRequest::Kick {
             user,
@@ -202,6 +205,8 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             by: actor,
         },
         FenceRequest::SetLimits { limits } => ManagementCommand::SetLimits { app, group, limits },
+        FenceRequest::SetJoinPolicy { policy, by } => joins(JoinChange::SetPolicy { policy, by }),
+        FenceRequest::HandOver { user, number, by } => joins(JoinChange::HandOver { user, number, by }),
         FenceRequest::SetReactions { allowed } => ManagementCommand::SetReactions { app, group, allowed },
         FenceRequest::SetListInterval { seconds } => {
             ManagementCommand::SetListInterval { app, group, seconds }

@@ -5,7 +5,7 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef};
 use throng_state::command::SetDelivery;
 
 use super::Context;
-use super::{access, bans, capped, delivery, management, members, memberships, mentions, online};
+use super::{access, bans, capped, delivery, invitations, management, members, memberships, mentions, online};
 
 pub(super) async fn execute(
     ctx: &Context,
@@ -20,14 +20,18 @@ pub(super) async fn execute(
     };
     match request {
         GroupRequest::CreateGroup { user, number } => {
-            management::create_group(ctx, peer, app, group, user, number).await
+            management::create_group(ctx, peer, scope, (user, number), None, None).await
         }
+        GroupRequest::CreateWithPolicy { user, number, members_max, policy } => {
+            management::create_group(ctx, peer, scope, (user, number), members_max, Some(policy)).await
+        }
+        GroupRequest::Invitations(request) => invitations::execute(ctx, scope, *request).await,
         GroupRequest::CreateChannel {
             channel,
             by: actor,
             private,
         } => management::create_channel(ctx, peer, app, group, channel, actor, private).await,
-        GroupRequest::Join { user, number } => management::join(ctx, app, group, user, number).await,
+        GroupRequest::Join { user, number } => management::join(ctx, scope, user, number, None).await,
         GroupRequest::Leave { number } => management::leave(ctx, app, group, number).await,
         GroupRequest::Grant { user, number } => management::grant(ctx, &app, &group, &user, number).await,
         GroupRequest::Channel { channel } => management::channel_by_name(ctx, &app, &group, &channel).await,

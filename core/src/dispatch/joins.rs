@@ -20,12 +20,13 @@ pub(super) enum JoinAdmission<'a> {
     Admitted(Ticket<'a>),
 }
 
-/// Admits a user's own join.
+/// Admits a user's own join, which may have the code of an invitation.
 pub(super) async fn admit_join<'a>(
     ctx: &'a Context,
     replica: &Replica,
     scope: GroupRef<'_>,
     user: (UserNumber, &UserId),
+    code: Option<&str>,
 ) -> Result<JoinAdmission<'a>, Refusal> {
     replica.require_leader()?;
     let limits = &ctx.cluster.rate_limits;
@@ -45,12 +46,16 @@ pub(super) async fn admit_join<'a>(
         let group = replica
             .read(|view| query::group_info(view, scope.app, scope.group))
             .await?;
-        let ban = replica
-            .read(|view| query::ban_in_effect(view, scope, user.0, ctx.cluster.now_ms()))
+        let now_ms = ctx.cluster.now_ms();
+        let is_refused = replica
+            .read(|view| match code {
+                Some(code) => Ok(query::preview_invitation(view, scope, code, Some(user.0), now_ms)?.is_err()),
+                None => Ok(query::ban_in_effect(view, scope, user.0, now_ms)?.is_some()),
+            })
             .await?;
         admission.is_expected_to_fail = group.is_none_or(|group| {
-            group.closed
-                || ban.is_some()
+            (group.closed && code.is_none())
+                || is_refused
                 || group
                     .kind
                     .members_max()

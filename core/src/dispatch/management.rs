@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use throng_protocol::cluster::bans::BanReply;
+use throng_protocol::cluster::invitations::JoinPolicy;
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{
     CHANNELS_PAGE_MAX, ChannelInfo, GROUPS_PAGE_MAX, Grant, GrantClaims, GroupInfo, GroupLimits,
     MEMBERS_PAGE_MAX, PeerId, Refusal, Reply, ReplyResult,
@@ -10,14 +12,14 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::TARGETS_MAX;
-use throng_protocol::placement::Plane;
-use throng_state::command::{Command, ManagementCommand};
+use throng_protocol::placement::{META_SHARD, Plane};
+use throng_state::command::{CappedChange, CappedCommand, Command, JoinChange, ManagementCommand};
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, MemberStatus};
 
 use super::joins::{self, JoinAdmission};
 use super::moderation::names;
-use super::{Context, capped, list_notifier, outage};
+use super::{Context, capped, invitations, list_notifier, outage, profiles, upgrade};
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
 use crate::refusal::refused;
@@ -41,58 +43,89 @@ pub(super) async fn groups(
     Ok(Reply::Groups(result))
 }
 
-/// Creates a group. Only a client's request is charged to the `join` rate limits, and checked against the word lists.
+/// Creates a group, by default with the app's join policy. Only a client's request is charged to the `join` rate limits, and checked
+/// against the word lists.
 pub(super) async fn create_group(
     ctx: &Context,
     peer: PeerId,
-    app: AppId,
-    group: GroupId,
-    user: UserId,
-    number: UserNumber,
+    scope: GroupRef<'_>,
+    (user, number): (UserId, UserNumber),
+    members_max: Option<u32>,
+    chosen: Option<JoinPolicy>,
 ) -> ReplyResult {
-    let replica = ctx.cluster.group_replica(&app, &group)?;
-    let scope = GroupRef {
-        app: &app,
-        group: &group,
+    let replica = ctx.cluster.group_replica(scope.app, scope.group)?;
+    let policy = match chosen {
+        Some(_) => {
+            replica.linearize().await?;
+            upgrade::require(ctx, &replica, Feature::INVITATIONS)?;
+            chosen
+        }
+        None => is_private_by_default(ctx, &replica, scope.app).await?.then_some(JoinPolicy::Invitation),
     };
-    let is_blocked = matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, scope, group.as_str());
+    let is_blocked = matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, scope, scope.group.as_str());
     let ticket = match peer {
         PeerId::Edge(_) => Some(joins::admit_group(ctx, &replica, scope, (number, &user)).await?),
         _ => None,
     };
-    let command = ManagementCommand::CreateGroup {
-        app: app.clone(),
-        group,
-        user: user.clone(),
-        number,
+    let creator = [(user.clone(), number)];
+    let (app, group) = (scope.app.clone(), scope.group.clone());
+    let command = match (policy, members_max) {
+        (Some(policy), _) => {
+            let is_default = chosen.is_none();
+            let change = JoinChange::CreateGroup { user, number, members_max, policy, is_default };
+            invitations::command(scope, ctx.cluster.now_ms(), change)
+        }
+        (None, Some(members_max)) => {
+            let change = CappedChange::Create { user, number, members_max };
+            ManagementCommand::Capped(CappedCommand { app, group, change })
+        }
+        (None, None) => ManagementCommand::CreateGroup { app, group, user, number },
     };
     let applied = names::propose(ctx, peer, &replica, Command::Management(command), is_blocked).await;
     joins::settle(ticket, &applied);
     extract::<reply::Group>(applied?)?;
-    list_notifier::notify(ctx, &app, &[(user, number)]);
+    list_notifier::notify(ctx, scope.app, &creator);
     Ok(Reply::Done)
 }
 
-/// Executes a user's own join, which is idempotent.
+/// The app's setting `private_groups`. Groups can be created while the meta shard has no leader, so this node's replica answers then.
+async fn is_private_by_default(ctx: &Context, replica: &Replica, app: &AppId) -> Result<bool, Refusal> {
+    replica.require_leader()?;
+    if !replica.level()?.max(ctx.cluster.level()).stores_invitations() {
+        return Ok(false);
+    }
+    let settings = match ctx.cluster.leader_of(META_SHARD) {
+        Some(_) => profiles::settings(ctx, app).await?,
+        None => ctx.cluster.replica(META_SHARD)?.read(|view| query::app_settings(view, app)).await?,
+    };
+    if settings.private_groups {
+        upgrade::require(ctx, replica, Feature::INVITATIONS)?;
+    }
+    Ok(settings.private_groups)
+}
+
+/// Executes a user's own join, with or without the code of an invitation. It is idempotent.
 pub(super) async fn join(
     ctx: &Context,
-    app: AppId,
-    group: GroupId,
+    scope: GroupRef<'_>,
     user: UserId,
     number: UserNumber,
+    code: Option<String>,
 ) -> ReplyResult {
-    let replica = ctx.cluster.group_replica(&app, &group)?;
-    let scope = GroupRef {
-        app: &app,
-        group: &group,
-    };
-    if let JoinAdmission::Admitted(ticket) = joins::admit_join(ctx, &replica, scope, (number, &user)).await? {
-        let command = ManagementCommand::Join {
-            app: app.clone(),
-            group: group.clone(),
-            user: user.clone(),
-            number,
-            proposed_ms: ctx.cluster.now_ms(),
+    let replica = ctx.cluster.group_replica(scope.app, scope.group)?;
+    let admission = joins::admit_join(ctx, &replica, scope, (number, &user), code.as_deref()).await?;
+    let member = [(user.clone(), number)];
+    if let JoinAdmission::Admitted(ticket) = admission {
+        let proposed_ms = ctx.cluster.now_ms();
+        let command = match code {
+            Some(code) => invitations::command(scope, proposed_ms, JoinChange::Accept { code, user, number }),
+            None => ManagementCommand::Join {
+                app: scope.app.clone(),
+                group: scope.group.clone(),
+                user,
+                number,
+                proposed_ms,
+            },
         };
         let applied = replica.propose(Command::Management(command)).await;
         joins::settle(Some(ticket), &applied);
@@ -100,7 +133,7 @@ pub(super) async fn join(
     }
     capped::await_roster(&replica, scope).await?;
     // Notify on a retry too: the node that handled the first attempt may not have sent the notification.
-    list_notifier::notify(ctx, &app, &[(user, number)]);
+    list_notifier::notify(ctx, scope.app, &member);
     Ok(Reply::Done)
 }
 

@@ -18,6 +18,7 @@ use super::moderation::names;
 use super::{Context, forward, upgrade, user_numbers};
 use crate::refusal::{denied, refused};
 use crate::reply::extract;
+use crate::shard::name_index;
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest) -> ReplyResult {
@@ -75,6 +76,9 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
     if matches!(request, ProfileRequest::SetSettings { update, .. } if update.search == Some(true)) {
         upgrade::require(ctx, &replica, Feature::SEARCH)?;
     }
+    if matches!(request, ProfileRequest::SetSettings { update, .. } if update.private_groups == Some(true)) {
+        upgrade::require(ctx, &replica, Feature::INVITATIONS)?;
+    }
     Ok(replica)
 }
 
@@ -92,7 +96,9 @@ async fn command(ctx: &Context, peer: PeerId, write: ProfileRequest) -> Result<C
                 Some(_) => return Err(disabled("profiles", "clients_set_profiles")),
                 None => user_numbers::user(ctx, app.clone(), user.clone()).await?,
             };
+            let display_name = update.display_name.as_ref();
             Command::Management(ManagementCommand::SetProfile(SetProfile {
+                terms: display_name.map(|display_name| name_index::terms(&user, display_name)),
                 app,
                 user,
                 number,

@@ -104,6 +104,7 @@ pub(super) fn refuse_request(ctx: &Context, peer: PeerId, request: &Request) -> 
         Request::Group {
             request:
                 GroupRequest::CreateGroup { number, .. }
+                | GroupRequest::CreateWithPolicy { number, .. }
                 | GroupRequest::Join { number, .. }
                 | GroupRequest::Leave { number },
             ..

@@ -19,6 +19,7 @@ use crate::dispatch::forward;
 use crate::limits::NUMBERS_PER_LEASE;
 use crate::refusal::refused;
 use crate::reply::{done, extract};
+use crate::shard::name_index;
 use crate::shard::replica::Replica;
 
 /// The maximum number of attempts to register users; a new range is leased whenever one finds too few free numbers. Concurrent
@@ -36,7 +37,12 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
     if let Some(number) = replica.read(|view| query::user_number(view, &app, &user)).await? {
         return Ok(number);
     }
-    extract(register(ctx, &replica, ManagementCommand::RegisterUser { app, user }, 1).await?)
+    if user.as_str().is_ascii() || !replica.level()?.indexes_names() {
+        return extract(register(ctx, &replica, ManagementCommand::RegisterUser { app, user }, 1).await?);
+    }
+    // Only this command carries terms.
+    let numbers = users(ctx, app, vec![user]).await?;
+    numbers.first().copied().ok_or_else(|| refused(Code::Internal, "a reply lacks user numbers"))
 }
 
 /// A page of a shard's users, or a step in the search for one number.
@@ -138,7 +144,8 @@ pub(super) async fn users(ctx: &Context, app: AppId, users: Vec<UserId>) -> Resu
         return Ok(numbers);
     }
     let count = users.len() as u64;
-    let command = ManagementCommand::RegisterUsers { app, users };
+    let terms = name_index::user_terms(&users);
+    let command = ManagementCommand::RegisterUsers { app, users, terms };
     extract(register(ctx, &replica, command, count).await?)
 }
 

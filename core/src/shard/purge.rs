@@ -15,7 +15,7 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 use tokio::time::sleep;
 
 use super::leader_task::while_leading;
-use super::{ShardContext, events};
+use super::{ShardContext, events, name_index};
 use crate::limits::PURGE_STEP_INTERVAL;
 use crate::shard::replica::Replica;
 
@@ -31,7 +31,8 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 async fn run_as_leader(context: &ShardContext, replica: &Replica) {
     loop {
         let next = replica.read(|view| match next_step(context, view, replica.plane())? {
-            None => Ok(query::has_pending_backfill(view)?.then_some(Command::Backfill)),
+            None if query::has_pending_backfill(view)? => Ok(Some(Command::Backfill)),
+            None if replica.plane() == Plane::Management => name_index::next_step(view),
             next => Ok(next),
         });
         let Ok(next) = next.await else {

@@ -14,6 +14,7 @@ pub(crate) mod erasure;
 mod events;
 mod files;
 mod inbox;
+mod joins;
 mod management;
 mod message;
 mod meta;
@@ -42,6 +43,8 @@ pub(crate) use events::{author, group_of};
 #[doc(hidden)]
 pub use files::{FileCommand, Upload};
 pub use inbox::{InboxCommand, InboxKey};
+#[doc(hidden)]
+pub use joins::{JoinChange, JoinCommand};
 pub use management::*;
 pub use message::*;
 pub use meta::*;

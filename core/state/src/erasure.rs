@@ -6,7 +6,7 @@
 //!
 //! | data | keyed by | removed by |
 //! |---|---|---|
-//! | the profile, devices with their push tokens, the sign-out | number | [`Task::Mark`] |
+//! | the profile, indexed names, devices with their push tokens, the sign-out | number | [`Task::Mark`] |
 //! | memberships, roles, user groups | number | [`Task::Leave`] |
 //! | names in outbox records | – | [`Task::Flush`], which waits for their delivery |
 //! | read positions, hidden messages, drafts, pins, mention inboxes, the directory entry | name | [`Task::Release`] |

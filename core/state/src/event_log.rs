@@ -111,7 +111,7 @@ pub(crate) fn scrub(
             }) => {
                 has_changed |= anonymize(user, *number, subjects);
             }
-            EventReference::Suspension { user, number, .. } => {
+            EventReference::Suspension { user, number, .. } | EventReference::Profile { user, number } => {
                 is_about_subject |= anonymize(user, *number, subjects)
             }
             EventReference::Members { members, .. } => {

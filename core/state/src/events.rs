@@ -18,7 +18,7 @@ use throng_protocol::placement::Plane;
 
 pub use crate::record::Stream;
 
-use crate::command::{Cause, ChangeMessage, EventsCommand, MessageCommand, RecordEvents};
+use crate::command::{Cause, ChangeMessage, EventsCommand, ManagementCommand, MessageCommand, RecordEvents};
 use crate::effect::{Effect, Effects};
 use crate::error::ApplyError;
 use crate::event_log::{self, visit};
@@ -98,6 +98,10 @@ fn capture(
     effects: &[Effect],
 ) -> Result<CapturedEvents, ApplyError> {
     Ok(match (cause, plane) {
+        (Cause::Management(ManagementCommand::SetProfile(set)), _) if cx.level.indexes_names() && !effects.is_empty() => {
+            let (user, number) = (set.user.clone(), set.number);
+            vec![(Stream::of(&set.app), EventReference::Profile { user, number })]
+        }
         (Cause::Management(cause), _) => management::of_command(cx.view, cause, effects)?,
         (Cause::Erase(step), Plane::Management) => management::of_erasure(cx.view, step, effects)?,
         (Cause::Erase(_), _) if cx.level.records_scrubbed_messages() => {

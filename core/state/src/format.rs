@@ -64,7 +64,7 @@ records! {
     RewrittenRecord: V3 1;
     NumberPoolRecord: V1 1;
     UserRecord: V1 1;
-    GroupRecord: V1 6, V3 7, V4 8;
+    GroupRecord: V1 6, V3 7, V4 8, V5 9;
     GroupTombstone: V1 1;
     MemberRecord: V1 1;
     ChannelRecord: V1 4, V2 5, V3 6;
@@ -174,6 +174,10 @@ records! {
     SuspensionCursorRecord: V5 1;
     UserBlockRecord: V5 1;
     IndexBackfillRecord: V5 1;
+    InvitationRecord: V5 1;
+    NameTermRecord: V5 1;
+    UserTermsRecord: V5 1;
+    NameBackfillRecord: V5 1;
 }
 
 #[cfg(test)]

@@ -257,6 +257,12 @@ pub const ERASURE_WRITES_MAX: usize = 128;
 /// itself. That keeps pace with any log, and clears a block at once unless it has had more users than this.
 pub(crate) const FORMER_USERS_REMOVED_MIN: usize = 2_000;
 
+/// The users that one step of the backfill of names examines.
+pub(crate) const NAME_BACKFILL_USERS_MAX: usize = 500;
+
+/// The bytes of display names after which such a step ends. Every other byte can start a term.
+pub(crate) const NAME_BACKFILL_BYTES_MAX: usize = 8 * 1024;
+
 /// The number of records read and written after which a step of the index backfill ends: a few milliseconds.
 pub const INDEX_BACKFILL_RECORDS_MAX: usize = 2_000;
 

@@ -16,6 +16,8 @@ pub(crate) mod erase;
 mod fence;
 mod group;
 mod group_deletion;
+pub(crate) mod invitation;
+mod joins;
 mod kick;
 mod limits;
 mod list_interval;
@@ -23,6 +25,7 @@ mod manage;
 mod member;
 pub(crate) mod membership;
 pub(crate) mod mute;
+pub(crate) mod names;
 pub(crate) mod notifications;
 pub(crate) mod presence;
 mod profile;
@@ -36,15 +39,16 @@ pub(crate) mod user_group;
 
 use throng_protocol::cluster::GroupKind;
 use throng_protocol::ids::GroupRef;
+use throng_protocol::model::ClusterVersion;
 
-use crate::command::ManagementCommand as Command;
+use crate::command::{ManagementCommand as Command, RoleChange};
 use crate::effect::Effects;
 use crate::limits::{Bounds, PURGED_GROUP_RECORDS_MAX};
 use crate::outcome::Outcome;
-use crate::record::{PendingPurge, Record as _};
+use crate::record::{PendingPurge, Record as _, has_records};
 use crate::reply::Reply;
 use crate::view::View;
-use crate::{cluster_version, outbox, purge, suspension_cursor};
+use crate::{cluster_version, keys, outbox, purge, suspension_cursor};
 use fence::Target;
 use role::RolesContext;
 
@@ -62,7 +66,7 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
 fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),
-        Command::RegisterUsers { app, users } => directory::register_users(view, app, users, effects),
+        Command::RegisterUsers { app, users, terms } => directory::register_users(view, app, users, terms, effects),
         Command::AddNumberRange { start, end } => directory::add_number_range(view, *start, *end, effects),
         Command::CreateGroup {
             app,
@@ -148,7 +152,15 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         Command::SetReactions { app, group, allowed } => {
             limits::set_reactions(view, app, group, allowed.as_deref(), effects)
         }
-        Command::Roles { app, group, change } => RolesContext { view, app, group }.change(change, effects),
+        Command::Roles { app, group, change } => {
+            let reply = RolesContext { view, app, group }.change(change, effects)?;
+            let only = match change {
+                RoleChange::Assign { number, .. } => Some(*number),
+                RoleChange::Put { .. } | RoleChange::Remove { .. } => None,
+            };
+            invitation::end_unauthorized(view, GroupRef { app, group }, only, effects)?;
+            Ok(reply)
+        }
         Command::Access {
             app,
             group,
@@ -181,6 +193,8 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         }
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Bans(command) => ban::apply(view, command, effects),
+        Command::Joins(command) => joins::apply(view, command, effects),
+        Command::IndexNames(step) => names::backfill(view, step, effects),
         Command::AnnounceSuspension(announce) => {
             suspension_cursor::advance(view, announce.change.position, effects)?;
             Ok(Reply::Done)
@@ -195,11 +209,20 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
 }
 
 /// Raises the shard's cluster version, and runs the first backfill step of the membership index, which completes it on a small shard.
+/// It also starts that of names.
 pub(crate) fn raise_version(view: &dyn View, index: u64, to: u16, effects: &mut Effects) -> Outcome {
     let from = effects.level();
     let reply = cluster_version::raise(index, from, to, effects)?;
     if to > from.number() {
         membership::backfill_next(view, effects)?;
+    }
+    if let Some(to) = ClusterVersion::new(to).filter(|to| to.indexes_names() && !from.indexes_names())
+        && has_records(view, keys::all_users_after(&[]))?
+    {
+        // The command's own effects still have the old version.
+        let mut raised = Effects::at(to);
+        names::restart_backfill(view, &mut raised)?;
+        effects.extend(raised);
     }
     Ok(reply)
 }

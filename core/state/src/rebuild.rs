@@ -476,6 +476,8 @@ impl Rebuild {
                 out.put(key, &NumberPoolRecord { ranges, ..pool });
             }
             keys::GROUP | keys::GROUP_TOMBSTONE => self.group(key, value, out)?,
+            // The data may lack the revocation of a code, its uses, and kicks.
+            keys::INVITATION => out.delete(key),
             keys::PLACEMENT => out.delete(key),
             keys::RECOVERIES | keys::RECOVERY => out.delete(key),
             keys::GENERATION => out.put(

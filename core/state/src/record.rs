@@ -13,10 +13,12 @@ mod erasure;
 mod events;
 mod files;
 mod inbox;
+mod invitations;
 mod management;
 mod message;
 mod meta;
 mod moderation;
+mod names;
 mod notifications;
 mod profile;
 mod push;
@@ -53,10 +55,14 @@ pub use events::*;
 #[doc(hidden)]
 pub use files::*;
 pub use inbox::*;
+#[doc(hidden)]
+pub use invitations::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
 pub use moderation::*;
+#[doc(hidden)]
+pub use names::*;
 pub use notifications::*;
 pub use profile::*;
 pub use push::*;

@@ -173,6 +173,9 @@ pub enum Reply {
     /// To `Import`.
     #[doc(hidden)]
     Import(throng_protocol::cluster::import::ImportReply),
+    /// To the creation or revocation of an invitation.
+    #[doc(hidden)]
+    Invitations(Box<throng_protocol::cluster::invitations::InvitationReply>),
 }
 
 impl Reply {

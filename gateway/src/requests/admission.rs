@@ -136,6 +136,7 @@ impl Requests {
             ServerRequest::Send(send) => is_old(send.first_attempt_ms),
             ServerRequest::Change(change) => is_old(change.first_attempt_ms),
             ServerRequest::Join(_) | ServerRequest::CreateGroup(_) | ServerRequest::CreateChannel(_) => true,
+            ServerRequest::AcceptInvitation(_) | ServerRequest::CreateGroupWithPolicy(_) => true,
             ServerRequest::React(_) | ServerRequest::PinMessage(_) => true,
             _ => false,
         }
@@ -259,6 +260,8 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
         }
         ServerRequest::Join(m) => join(&m.group, None),
         ServerRequest::CreateGroup(m) => join(&m.group, None),
+        ServerRequest::CreateGroupWithPolicy(m) => join(&m.group, None),
+        ServerRequest::AcceptInvitation(m) => join(&m.group, None),
         ServerRequest::CreateChannel(m) => join(&m.group, Some(&m.channel)),
         ServerRequest::History(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::Sync(m) => read(&m.group, Some(&m.channel)),

@@ -167,7 +167,7 @@ impl Requests {
         Ok(lookup?.unwrap_or_default())
     }
 
-    async fn fence(
+    pub(super) async fn fence(
         &self,
         id: RequestId,
         group: &GroupId,

@@ -1,9 +1,11 @@
-//! Lists, counts and looks up a group's members. Nothing is cached: the management shard authorizes and answers each request.
+//! Lists, counts, looks up and searches a group's members. Nothing is cached: the management shard authorizes and answers each request.
 
+use throng_protocol::cluster::names::{NameQuery, NamesRequest};
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{GroupRequest, MEMBERS_UNSUPPORTED, MemberQuery};
 use throng_protocol::code::Code;
 use throng_protocol::ids::GroupId;
-use throng_protocol::message::{FindMembers, Member, Members, Message, ReadMembers, RequestId};
+use throng_protocol::message::{FindMembers, Member, MemberMatch, MemberMatches, Members, Message, ReadMembers, RequestId, SearchMembers};
 use throng_protocol::rpc;
 
 use super::{Requests, Response, handlers};
@@ -13,6 +15,7 @@ use crate::upstream::Deadline;
 handlers! {
     ReadMembers by read_members,
     FindMembers by find_members,
+    SearchMembers by search_members,
 }
 
 impl Requests {
@@ -33,6 +36,29 @@ impl Requests {
         let numbers = self.context.directory.numbers(app, &find.users, deadline).await?;
         self.members(find.request, &find.group, MemberQuery::Find(numbers), deadline)
             .await
+    }
+
+    async fn search_members(&self, search: SearchMembers) -> Result<Response, Rejection> {
+        let identity = &self.member.identity;
+        let request = rpc!(NamesRequest::Members {
+            app: identity.app.clone(),
+            group: search.group.clone(),
+            by: Some(identity.number),
+            channel: search.channel,
+            query: NameQuery { prefix: search.prefix, limit: search.limit },
+        });
+        let result = self.call_group(&search.group, &request, Deadline::start()).await;
+        let result = result.map_err(|error| error.requiring(Feature::NAME_SEARCH))?;
+        let members = result.matches.into_iter().map(|found| MemberMatch {
+            member: Member { user: found.user, number: found.number, roles: found.roles },
+            display_name: found.display_name,
+        });
+        Ok(Message::from(MemberMatches {
+            request: search.request,
+            members: members.collect(),
+            incomplete: result.is_incomplete,
+        })
+        .into())
     }
 
     async fn members(

@@ -9,7 +9,7 @@ use throng_protocol::rate::Bucket;
 use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
-    CONTROL_FRAMES_RATE, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_COST, LOOKUPS_RATE, RECEIPTS_READ_COST,
+    CONTROL_FRAMES_RATE, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_COST, LOOKUPS_RATE, MEMBER_SEARCH_COST, RECEIPTS_READ_COST,
     REPORT_COST, SETTING_WRITES_RATE, SIGNALS_RATE, TARGETED_USERS_MAX, TYPING_RATE,
 };
 
@@ -46,13 +46,15 @@ impl Budget {
     }
 
     /// Charges a request. One rate covers subscriptions, opening direct chats, reports, and reads of the inbox, members, bans, reactions,
-    /// receipts, presence, profiles, notification settings, devices and blocks. Writes of the last four, and `ShareReceipts`, share another
-    /// rate. Other requests are not charged here.
+    /// receipts, presence, invitations, profiles, notification settings, devices and blocks. Writes of the last five, of join policies and
+    /// creators, and `ShareReceipts` share another rate. Other requests are not charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let cost = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::ReadInbox(_) => INBOX_READ_COST,
             ServerRequest::Report(_) | ServerRequest::ReadReports(_) => REPORT_COST,
+            ServerRequest::ReadInvitations(_) | ServerRequest::RevokeInvitation(_) => REPORT_COST,
+            ServerRequest::SearchMembers(_) => MEMBER_SEARCH_COST,
             ServerRequest::ReadReceipts(_) => RECEIPTS_READ_COST,
             ServerRequest::CloseReport(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
@@ -60,6 +62,8 @@ impl Budget {
             | ServerRequest::ReadProfiles(_)
             | ServerRequest::OpenDirect(_)
             | ServerRequest::ReadBans(_)
+            | ServerRequest::ReadJoinPolicy(_)
+            | ServerRequest::PreviewInvitation(_)
             | ServerRequest::ReadBlocks(_)
             | ServerRequest::ReadReactors(_)
             | ServerRequest::ReadOwnReactions(_)
@@ -74,6 +78,9 @@ impl Budget {
             | ServerRequest::SetNotifications(_)
             | ServerRequest::SetQuietHours(_)
             | ServerRequest::SetBlock(_)
+            | ServerRequest::SetJoinPolicy(_)
+            | ServerRequest::HandOver(_)
+            | ServerRequest::CreateInvitation(_)
             | ServerRequest::ShareReceipts(_)
             | ServerRequest::RegisterDevice(_)
             | ServerRequest::RemoveDevice(_) => {

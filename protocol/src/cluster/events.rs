@@ -71,6 +71,7 @@ event_types! {
     MessageUnpinned = "message.unpinned",
     UserSuspended = "user.suspended",
     UserUnsuspended = "user.unsuspended",
+    UserProfileChanged = "user.profile_changed",
 }
 
 impl EventType {
@@ -203,6 +204,14 @@ pub enum EventSubject {
         number: UserNumber,
         /// As in [`SuspensionUpdate`](super::suspensions::SuspensionUpdate).
         until_ms: u64,
+    },
+    /// A change of a user's profile. From cluster version 5.
+    #[doc(hidden)]
+    Profile {
+        user: UserId,
+        number: UserNumber,
+        /// The profile at the time of the read.
+        profile: Box<super::UserProfile>,
     },
 }
 

@@ -114,6 +114,9 @@ pub struct AppSettings {
     /// How long a report keeps its copy of a message, in seconds; `None` for the default.
     #[serde(with = "Since::<5>")]
     pub report_evidence_s: Option<u32>,
+    /// Whether a group whose creation names no join policy needs invitations.
+    #[serde(with = "Since::<5>")]
+    pub private_groups: bool,
 }
 
 impl AppSettings {
@@ -145,6 +148,9 @@ pub struct AppSettingsUpdate {
     /// See [`AppSettings::report_evidence_s`].
     #[serde(with = "Since::<5>")]
     pub report_evidence_s: Option<Option<u32>>,
+    /// See [`AppSettings::private_groups`].
+    #[serde(with = "Since::<5>")]
+    pub private_groups: Option<bool>,
 }
 
 impl AppSettingsUpdate {
@@ -159,6 +165,7 @@ impl AppSettingsUpdate {
             read_receipts: self.read_receipts.unwrap_or(old.read_receipts),
             search: self.search.unwrap_or(old.search),
             report_evidence_s: self.report_evidence_s.unwrap_or(old.report_evidence_s),
+            private_groups: self.private_groups.unwrap_or(old.private_groups),
         }
     }
 }

@@ -407,4 +407,10 @@ pub enum Reply {
     /// Reply to `SkipRemoved`.
     #[doc(hidden)]
     Anchor(crate::model::ids::Position),
+    /// The reply to a request about invitations.
+    #[doc(hidden)]
+    Invitations(Box<super::invitations::InvitationReply>),
+    /// Reply to `Names`.
+    #[doc(hidden)]
+    Names(Box<super::names::NamesReply>),
 }

@@ -89,6 +89,9 @@ pub enum Request {
     /// About suspensions of users.
     #[doc(hidden)]
     Suspensions(Box<super::suspensions::SuspensionRequest>),
+    /// About the search for members and users.
+    #[doc(hidden)]
+    Names(Box<super::names::NamesRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.
@@ -250,6 +253,19 @@ pub enum GroupRequest {
     /// A request about the group's bans.
     #[doc(hidden)]
     Bans(Box<super::bans::BanRequest>),
+    /// Like `CreateGroup`, whatever the app's default policy. Unless that is `Open`, an existing open group is refused.
+    #[doc(hidden)]
+    CreateWithPolicy {
+        user: UserId,
+        number: UserNumber,
+        /// The cap, if any. Not from edges.
+        members_max: Option<u32>,
+        /// Edges may not pass `Locked`.
+        policy: super::invitations::JoinPolicy,
+    },
+    /// A request about the group's invitations.
+    #[doc(hidden)]
+    Invitations(Box<super::invitations::InvitationRequest>),
 }
 
 impl GroupRequest {
@@ -351,6 +367,21 @@ pub enum FenceRequest {
     #[doc(hidden)]
     SetReactions {
         allowed: Option<Vec<crate::model::ReactionName>>,
+    },
+    /// Sets who may join. A member can neither set nor leave `Locked`.
+    #[doc(hidden)]
+    SetJoinPolicy {
+        policy: super::invitations::JoinPolicy,
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end, not from edges.
+        by: Option<UserNumber>,
+    },
+    /// Gives the creator's rights to a member.
+    #[doc(hidden)]
+    HandOver {
+        user: UserId,
+        number: UserNumber,
+        /// The creator; `None` for the app's back end, not from edges.
+        by: Option<UserNumber>,
     },
 }
 

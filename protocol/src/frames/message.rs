@@ -25,6 +25,8 @@ mod hidden;
 #[macro_use]
 mod inbox;
 #[macro_use]
+mod invitation;
+#[macro_use]
 mod listing;
 #[macro_use]
 mod log;
@@ -90,6 +92,7 @@ pub use group::*;
 pub use handshake::*;
 pub use hidden::*;
 pub use inbox::*;
+pub use invitation::*;
 pub use kinds::{AnyOperation, Message, Operation, Request, RequestHandler};
 pub use listing::*;
 pub use log::*;

@@ -183,6 +183,10 @@ gates! {
     schedules_retention: V5;
     /// Whether messages share log entries, and carry their idempotency hashes.
     batches_messages: V5;
+    /// Whether groups can be closed from their creation or by a manager, have invitations, and can be handed over.
+    stores_invitations: V5;
+    /// Whether management shards index the names of their users, and record changes of profiles as events.
+    indexes_names: V5;
 }
 
 impl fmt::Display for ClusterVersion {

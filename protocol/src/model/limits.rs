@@ -168,6 +168,24 @@ pub const MEMBERS_MAX: usize = 100;
 /// Longest cursor of a member page in bytes: room for a few names in a text encoding.
 pub const MEMBERS_CURSOR_BYTES_MAX: usize = 512;
 
+/// The number of matches of a search for members or users, unless the request has a limit: a list of suggestions.
+pub const NAME_MATCHES_DEFAULT: usize = 20;
+
+/// Longest invitation code in bytes that a request may have. Today's codes have 32.
+pub const INVITATION_CODE_BYTES_MAX: usize = 64;
+
+/// Maximum number of valid invitations of a group. With the longest names they fit into one frame.
+pub const INVITATIONS_MAX: usize = 1_000;
+
+/// Maximum number of those that one member has created, so that nobody uses up the group's.
+pub const MEMBER_INVITATIONS_MAX: usize = 50;
+
+/// The lifetime of an invitation in seconds, unless its request has one: a week.
+pub const INVITATION_LIFETIME_S_DEFAULT: u32 = 7 * 24 * 60 * 60;
+
+/// Longest lifetime of an invitation in seconds: a year.
+pub const INVITATION_LIFETIME_S_MAX: u32 = 365 * 24 * 60 * 60;
+
 /// Longest display name in bytes: 64 characters of any script.
 pub const DISPLAY_NAME_BYTES_MAX: usize = 256;
 

@@ -27,13 +27,15 @@ impl Permissions {
     pub const MUTE: Self = Self(1 << 7);
     /// Mention everyone, roles and user groups.
     pub const MENTION_ALL: Self = Self(1 << 8);
-    /// Set titles, topics and notification defaults, and bypass slow mode. Through the app's back end, also manage channels: their access
-    /// lists, archiving, retention and deletion.
+    /// Set titles, topics and notification defaults, close and open the group, list and revoke all invitations, and bypass slow mode.
+    /// Through the app's back end, also manage channels: their access lists, archiving, retention and deletion.
     pub const MANAGE: Self = Self(1 << 9);
     /// List, count and look up the group's members.
     pub const LIST_MEMBERS: Self = Self(1 << 10);
     /// Add reactions. [`EXPAND`](Self::EXPAND) implies it. From cluster version 5.
     pub const REACT: Self = Self(1 << 11);
+    /// Create, list and revoke one's own invitations. From cluster version 5.
+    pub const INVITE: Self = Self(1 << 12);
     /// The default permissions of all members, unless the group changes its role `everyone`.
     pub const EVERYONE: Self = Self(Self::SEND.0 | Self::EXPAND.0 | Self::CREATE_CHANNELS.0);
 
@@ -54,10 +56,10 @@ impl Permissions {
 
     /// Each permission with its name in the Server API.
     pub fn named() -> impl Iterator<Item = (&'static str, Self)> {
-        Self::NAMES.into_iter().chain([("react", Self::REACT)])
+        Self::NAMES.into_iter().chain([("react", Self::REACT), ("invite", Self::INVITE)])
     }
 
-    /// The names of the permissions in this set. [`ALL`](Self::ALL) omits the implied `react`, so a creator's list is the same in every release.
+    /// The names of the permissions in this set. [`ALL`](Self::ALL) omits `react`, which `expand` implies.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         let is_listed = move |item| self.has(item) && (item != Self::REACT || self != Self::ALL);
         Self::named().filter_map(move |(name, item)| is_listed(item).then_some(name))

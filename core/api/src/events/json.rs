@@ -57,6 +57,7 @@ enum EventData {
     Member(MemberEventData),
     Group(GroupEventData),
     Suspension(SuspensionEventData),
+    Profile(ProfileEventData),
     User(UserEventData),
     Gap(GapEventData),
 }
@@ -147,6 +148,22 @@ with_actor! {
     }
 }
 
+/// The data of `user.profile_changed`. The profile is the current one, and an unset field is empty.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct ProfileEventData {
+    /// The user. The name of an erased user is replaced.
+    user: String,
+    /// The user number.
+    user_number: u64,
+    /// The display name.
+    display_name: String,
+    /// The URL of the avatar.
+    avatar_url: String,
+    /// The app's own data.
+    data: String,
+}
+
 /// The data of `user.erased`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -221,6 +238,7 @@ impl Event {
 }
 
 impl EventData {
+    #[expect(clippy::too_many_lines, reason = "one arm per subject")]
     fn new(kind: EventType, subject: EventSubject, actor: Option<Attribution>) -> Self {
         match subject {
             EventSubject::Message(event) => Self::Message(Box::new(MessageEventData::new(*event, actor))),
@@ -283,6 +301,13 @@ impl EventData {
                 }
                 .with_actor(actor),
             ),
+            EventSubject::Profile { user, number, profile } => Self::Profile(ProfileEventData {
+                user: user.to_string(),
+                user_number: number.0,
+                display_name: profile.display_name,
+                avatar_url: profile.avatar_url,
+                data: profile.data,
+            }),
             EventSubject::User(number) => Self::User(UserEventData {
                 user_number: number.0,
             }),

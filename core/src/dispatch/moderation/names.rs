@@ -5,7 +5,7 @@ use throng_protocol::cluster::{PeerId, ProfileRequest, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::Mentions;
-use throng_state::command::ManagementCommand;
+use throng_state::command::{JoinChange, ManagementCommand};
 use throng_state::query::{self, MemberStatus};
 use throng_state::{Command, Reply as StateReply};
 
@@ -139,6 +139,10 @@ impl<'a> Naming<'a> {
                 Some(user),
                 vec![("group", Some(group.as_str()))],
             ),
+            ManagementCommand::Joins(joins) if let JoinChange::CreateGroup { user, number, .. } = &joins.change => {
+                let texts = vec![("group", Some(joins.group.as_str()))];
+                (&joins.app, Some(&joins.group), None, *number, Some(user), texts)
+            }
             ManagementCommand::CreateChannel {
                 app,
                 group,

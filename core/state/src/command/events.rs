@@ -89,6 +89,9 @@ impl Command {
             Self::Management(command @ ManagementCommand::AnnounceSuspension(announce)) => {
                 (vec![stream(&announce.app)?], Cause::Management(command.clone()))
             }
+            Self::Management(command @ ManagementCommand::SetProfile(set)) => {
+                (vec![stream(&set.app)?], Cause::Management(command.clone()))
+            }
             Self::Management(command) => {
                 let stream = stream(group_of(command)?.app)?;
                 (vec![stream], Cause::Management(command.clone()))
@@ -148,6 +151,7 @@ pub(crate) fn author(command: &ManagementCommand) -> Option<(GroupRef<'_>, UserN
         ManagementCommand::SetHeading(set) => set.by,
         ManagementCommand::SetNotifyDefault(set) => set.by,
         ManagementCommand::SetRetention(set) => set.by,
+        ManagementCommand::Joins(command) => command.author(),
         _ => None,
     }?;
     Some((command.spec().group_ref()?, by))

@@ -1,5 +1,6 @@
 //! The commands of management shards.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{DeliverySettings, DisplayInfoUpdate, UserProfileUpdate};
@@ -12,6 +13,7 @@ use throng_protocol::model::{
 
 use super::spec::{Events, Spec};
 use super::{CappedChange, CappedCommand, PushCommand, SetNotifyDefault};
+use crate::record::NameBackfillRecord;
 #[cfg(doc)]
 use crate::reply::Reply;
 
@@ -184,6 +186,9 @@ pub enum ManagementCommand {
         app: AppId,
         /// The users, at most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX).
         users: Vec<UserId>,
+        /// The term of each user's name, in the same order. It may be empty if all names are ASCII.
+        #[serde(with = "Since::<5>")]
+        terms: Vec<String>,
     },
     /// Kicks many members, all or none. Reply: [`Reply::Removed`].
     Remove(RemoveMembers),
@@ -202,6 +207,12 @@ pub enum ManagementCommand {
     /// Reply: `Done`.
     #[doc(hidden)]
     AnnounceSuspension(Box<super::AnnounceSuspension>),
+    /// Changes a join policy, a creator or an invitation, or uses one.
+    #[doc(hidden)]
+    Joins(Box<super::JoinCommand>),
+    /// A step of the backfill of the index of names. Reply: [`Reply::Purged`].
+    #[doc(hidden)]
+    IndexNames(Box<IndexNames>),
 }
 
 impl ManagementCommand {
@@ -245,7 +256,8 @@ impl ManagementCommand {
             Self::Push(PushCommand::Claim | PushCommand::Save(_)) => Spec::internal(v3),
             Self::Push(PushCommand::SetPolicy { app, group, .. }) => Spec::group(v3, app, group),
             Self::Bans(command) => command.spec(),
-            Self::AnnounceSuspension(_) => Spec::internal(ClusterVersion::V5),
+            Self::AnnounceSuspension(_) | Self::IndexNames(_) => Spec::internal(ClusterVersion::V5),
+            Self::Joins(command) => command.spec(),
             Self::Capped(CappedCommand { app, group, change }) => match change {
                 CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(v3, app, group),
                 CappedChange::SetCap(_) => setting(v3, app, group, None),
@@ -288,6 +300,34 @@ pub struct SetProfile {
     /// The user's number; the directory must still have it under that name.
     pub number: UserNumber,
     pub update: UserProfileUpdate,
+    /// With a display name in `update`: its terms, and that of a user name that is not ASCII.
+    #[serde(with = "Since::<5>")]
+    pub terms: Option<Vec<String>>,
+}
+
+/// The terms of the users that follow the backfill's position.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexNames {
+    /// The position at which the leader has read them.
+    pub from: NameBackfillRecord,
+    /// The key of the last user that it has examined; `None` at the end of the directory.
+    pub through: Option<Bytes>,
+    /// Those who need index entries.
+    pub users: Vec<NamedUser>,
+}
+
+/// A user of an [`IndexNames`].
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedUser {
+    pub app: AppId,
+    pub user: UserId,
+    pub number: UserNumber,
+    /// The display name from which the terms were computed.
+    pub display_name: String,
+    /// As in [`SetProfile`].
+    pub terms: Vec<String>,
 }
 
 /// An update of the title and topic of a group or a channel.

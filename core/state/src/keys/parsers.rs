@@ -95,6 +95,10 @@ parsers! {
     pub(crate) fn event_of(EVENT) -> (Stream, u64);
     /// The user of a key of [`ban`].
     pub(crate) fn banned_number(BAN after &str, &str) -> UserNumber;
+    /// The code of a key of [`invitation`].
+    pub(crate) fn invitation_code(INVITATION after &str, &str) -> &str;
+    /// The term and the user of a key of [`name_term`].
+    pub(crate) fn name_term_of(NAME_TERM after &str) -> (&str, UserNumber);
     /// The channel and seq of a key of [`report`].
     pub(crate) fn report_position(REPORT) -> (ChannelNumber, Seq);
     /// The message of a key of [`annotations`].

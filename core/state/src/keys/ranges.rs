@@ -113,6 +113,29 @@ pub(crate) fn erased_files_of(user: UserNumber) -> Range {
     number_prefix_range(key!(ERASED_FILE), user.0)
 }
 
+/// The invitations of a group.
+pub(crate) fn invitations(group: GroupRef<'_>) -> Range {
+    within_group(INVITATION, group.app, group.group)
+}
+
+/// The users of all apps whose key is above one.
+pub(crate) fn all_users_after(key: &[u8]) -> Range {
+    table_after(USER, key)
+}
+
+/// The users whose name has a prefix, from a name on.
+pub(crate) fn users_with_prefix(app: &AppId, prefix: &str, from: &str) -> Range {
+    let (_, to) = prefixed(&key!(USER, app, prefix.as_bytes()));
+    (Bytes::copy_from_slice(&key!(USER, app, from.max(prefix).as_bytes())), to)
+}
+
+/// The index entries whose term has a prefix, after a position.
+pub(crate) fn name_terms(app: &AppId, prefix: &str, after: Option<(&str, UserNumber)>) -> Range {
+    let (first, to) = prefixed(&key!(NAME_TERM, app, prefix.as_bytes()));
+    let from = after.map(|(term, number)| successor(&name_term(app, term, number)));
+    (from.unwrap_or_default().max(first), to)
+}
+
 /// A group's bans of users with a greater number.
 pub(crate) fn bans_after(group: GroupRef<'_>, after: UserNumber) -> Range {
     range_after(&ban(group, after), &ban(group, UserNumber(u64::MAX)))

@@ -387,6 +387,18 @@ tables! {
     /// A webhook.
     WEBHOOK = 0xb3: pub fn webhook(app: &AppId, name: &str) -> WebhookRecord,
         on Management, since V3, owner App(RESTORABLE), users Nobody;
+    /// An invitation to a group.
+    INVITATION = 0xb8: pub(crate) fn invitation(of: GroupRef<'_>, code: &str) -> InvitationRecord,
+        on Management, since V5, owner Group(Scan), users Secondary(NUMBER_ONLY);
+    /// The index of users by the terms of their names.
+    NAME_TERM = 0xb9: pub(crate) fn name_term(app: &AppId, term: &str, number: UserNumber) -> NameTermRecord,
+        on Management, since V5, owner User, users Secondary(Explicit);
+    /// The terms of a user.
+    USER_TERMS = 0xba: pub(crate) fn user_terms(number: UserNumber) -> UserTermsRecord,
+        on Management, since V5, owner UserNumber(Explicit), users OwnerOnly;
+    /// The backfill progress of that index.
+    NAME_BACKFILL = 0xbb: pub(crate) fn name_backfill() -> NameBackfillRecord,
+        on Management, since V5, owner Shard, users Nobody;
     /// The last change of any app's moderation.
     MODERATION_VERSION = 0xc0: pub(crate) fn moderation_version() -> ModerationVersionRecord,
         on Meta, since V4, owner Shard, users Nobody;

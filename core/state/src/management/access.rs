@@ -8,6 +8,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use throng_protocol::cluster::invitations::JoinPolicy;
 use throng_protocol::cluster::{AffectedMembers, MEMBERS_PAGE_MAX, PRINCIPALS_MAX};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
@@ -18,7 +19,7 @@ use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberPri
 
 use super::access_history::{MemberHistory, Principals, uninterrupted_since};
 use super::fence::{self, Target, unchanged};
-use super::{direct, group, group_deletion, profile, role, user_group};
+use super::{direct, group, group_deletion, joins, profile, role, user_group};
 use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::outbox::{self, Delivery, Quota, Slot};
@@ -273,9 +274,7 @@ struct ChannelRecords {
 
 impl AccessContext<'_> {
     pub(super) fn change(&self, change: &AccessChange, effects: &mut Effects) -> Outcome {
-        if let AccessChange::SetList { .. }
-        | AccessChange::DeleteChannel { .. }
-        | AccessChange::SetClosed { .. } = change
+        if let AccessChange::SetList { .. } | AccessChange::DeleteChannel { .. } = change
         {
             direct::refuse_change(self.group_record()?.kind, "channel and access")?;
         }
@@ -305,7 +304,10 @@ impl AccessContext<'_> {
             }
             AccessChange::DeleteChannel { channel, number } => self.delete_channel(channel, *number, effects),
             AccessChange::SetDefault { channel } => self.set_default(channel.as_ref(), effects),
-            AccessChange::SetClosed { closed } => self.set_closed(*closed, effects),
+            AccessChange::SetClosed { closed } => {
+                let policy = if *closed { JoinPolicy::Locked } else { JoinPolicy::Open };
+                joins::set_policy(self.view, self.group_ref(), policy, None, effects)
+            }
             AccessChange::DeleteGroup { since } => {
                 group_deletion::delete(self.view, self.app, self.group, *since, effects)
             }
@@ -324,8 +326,7 @@ impl AccessContext<'_> {
     }
 
     pub(super) fn group_record(&self) -> Outcome<GroupRecord> {
-        let record = read::<GroupRecord>(self.view, &keys::group(self.app, self.group))?;
-        record.ok_or_else(|| group::unknown(self.group))
+        group::record(self.view, self.group_ref())
     }
 
     fn existing_channel(&self, channel: &ChannelId) -> Outcome<ChannelRecords> {
@@ -654,16 +655,6 @@ impl AccessContext<'_> {
             return Ok(unchanged(group.version));
         }
         group.default_channel = name.cloned();
-        self.store_group(group, effects)
-    }
-
-    /// Sets whether only the app's back end may add members. Message shards are not notified.
-    fn set_closed(&self, closed: bool, effects: &mut Effects) -> Outcome {
-        let mut group = self.group_record()?;
-        if group.closed == closed {
-            return Ok(unchanged(group.version));
-        }
-        group.closed = closed;
         self.store_group(group, effects)
     }
 

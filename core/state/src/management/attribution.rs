@@ -3,7 +3,8 @@
 use throng_protocol::cluster::sanctions::{Attribution, Note};
 use throng_protocol::ids::{GroupRef, UserNumber};
 
-use crate::command::{BanCommand, ManagementCommand};
+use super::invitation;
+use crate::command::{BanCommand, JoinChange, ManagementCommand};
 use crate::error::ApplyError;
 use crate::keys;
 use crate::record::{MemberRecord, read};
@@ -25,7 +26,7 @@ pub(super) fn of_actor(
     Ok(Attribution { by, note })
 }
 
-/// The attribution of a command, if it imposes or lifts a sanction. `view` is the state before it.
+/// The attribution of a command, if it imposes or lifts a sanction, or names an inviter. `view` is the state before it.
 pub(crate) fn of_command(
     view: &dyn View,
     command: &ManagementCommand,
@@ -47,6 +48,10 @@ pub(crate) fn of_command(
         ManagementCommand::AnnounceSuspension(announce) => {
             let note = announce.change.note.clone();
             return Ok(Some(Attribution { by: None, note }));
+        }
+        ManagementCommand::Joins(joins) if let JoinChange::Accept { code, .. } = &joins.change => {
+            let (app, group) = (&joins.app, &joins.group);
+            (app, group, invitation::inviter(view, GroupRef { app, group }, code)?, &Note::default())
         }
         _ => return Ok(None),
     };

@@ -226,11 +226,7 @@ fn authorize(
         return Err(EarlyExit::refused(Code::Forbidden, text));
     }
     let Some(actor) = actor else { return Ok(record) };
-    if !is_member(view, group_ref, actor)? {
-        let text = format!("the caller is not a member of {group}");
-        return Err(EarlyExit::refused(Code::NotMember, text));
-    }
-    let granted = role::permissions(view, app, group, &record, actor)?;
+    let granted = role::member_permissions(view, group_ref, &record, actor)?;
     for (name, item) in Permissions::NAMES {
         if needed.has(item) && !granted.has(item) {
             let text = format!("the caller lacks the permission `{name}` in {group}");

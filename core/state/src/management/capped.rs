@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::{AffectedMembers, CAPPED_CHANNELS_MAX, CAPPED_MEMBERS_MAX, GroupKind};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{GroupId, GroupRef};
+use throng_protocol::ids::{GroupId, GroupRef, UserId, UserNumber};
 
 use super::{direct, group, group_deletion, membership, roster};
 use crate::batch::Batch;
@@ -18,30 +18,13 @@ use crate::view::View;
 pub(super) fn apply(view: &dyn View, command: &CappedCommand, effects: &mut Effects) -> Outcome {
     let CappedCommand { app, group, change } = command;
     let group_ref = GroupRef { app, group };
-    // The backfill would index every member as one of a super group.
-    if !membership::is_backfilled(view)? {
-        let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
-        return Err(EarlyExit::refused(Code::Unavailable, text));
-    }
+    require_index(view)?;
     match change {
         CappedChange::Create {
             user,
             number,
             members_max,
-        } => {
-            let kind = kind_of(Some(*members_max))?;
-            let mut batch = Batch::new(view, effects);
-            let reply = batch
-                .run(|view, effects| group::create_group(view, group_ref, user, *number, kind, effects))?;
-            if let Reply::Group {
-                version,
-                created: true,
-            } = reply
-            {
-                batch.run(|view, effects| send_roster(view, group_ref, version, effects))?;
-            }
-            Ok(reply)
-        }
+        } => create(view, group_ref, user, *number, *members_max, effects),
         CappedChange::SetCap(members_max) => set_kind(view, group_ref, kind_of(*members_max)?, effects),
         CappedChange::OpenDirect {
             pair,
@@ -55,6 +38,33 @@ pub(super) fn apply(view: &dyn View, command: &CappedCommand, effects: &mut Effe
             proposed_ms,
         } => direct::set_block(view, group_ref, pair, *blocked, *proposed_ms, effects),
     }
+}
+
+pub(super) fn create(
+    view: &dyn View,
+    group_ref: GroupRef<'_>,
+    user: &UserId,
+    number: UserNumber,
+    members_max: u32,
+    effects: &mut Effects,
+) -> Outcome {
+    require_index(view)?;
+    let kind = kind_of(Some(members_max))?;
+    let mut batch = Batch::new(view, effects);
+    let reply = batch.run(|view, effects| group::create_group(view, group_ref, user, number, kind, effects))?;
+    if let Reply::Group { version, created: true } = reply {
+        batch.run(|view, effects| send_roster(view, group_ref, version, effects))?;
+    }
+    Ok(reply)
+}
+
+fn require_index(view: &dyn View) -> Outcome<()> {
+    // The backfill would index every member as one of a super group.
+    if !membership::is_backfilled(view)? {
+        let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
+        return Err(EarlyExit::refused(Code::Unavailable, text));
+    }
+    Ok(())
 }
 
 /// Refuses a further member of a full group.

@@ -7,6 +7,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 use throng_protocol::model::ClusterVersion;
 
+use super::names::Indexed;
 use crate::effect::Effects;
 use crate::keys;
 use crate::limits::NUMBER_RANGES_MAX;
@@ -18,9 +19,8 @@ use crate::view::View;
 
 /// Assigns the next free number to a user, or returns the existing one.
 pub(super) fn register_user(view: &dyn View, app: &AppId, user: &UserId, effects: &mut Effects) -> Outcome {
-    let numbers = register(view, app, std::slice::from_ref(user), effects)?;
-    let number = numbers.and_then(|mut numbers| numbers.pop());
-    Ok(number.map_or(Reply::NumbersExhausted, Reply::User))
+    let numbers = register(view, app, std::slice::from_ref(user), &[], effects)?;
+    Ok(numbers.first().copied().map_or(Reply::NumbersExhausted, Reply::User))
 }
 
 /// Registers all users, or none.
@@ -28,6 +28,7 @@ pub(super) fn register_users(
     view: &dyn View,
     app: &AppId,
     users: &[UserId],
+    terms: &[String],
     effects: &mut Effects,
 ) -> Outcome {
     if users.len() > MEMBERS_PAGE_MAX as usize {
@@ -37,38 +38,37 @@ pub(super) fn register_users(
         );
         return Err(EarlyExit::refused(Code::InvalidField, text));
     }
-    Ok(register(view, app, users, effects)?.map_or(Reply::NumbersExhausted, Reply::Users))
+    register(view, app, users, terms, effects).map(Reply::Users)
 }
 
-/// The numbers of users, in their order; `None`, without effects, if the stock is too small.
+/// The numbers of users, in their order. The command ends without effects if the stock is too small.
 fn register(
     view: &dyn View,
     app: &AppId,
     users: &[UserId],
+    terms: &[String],
     effects: &mut Effects,
-) -> Result<Option<Vec<UserNumber>>, EarlyExit> {
+) -> Outcome<Vec<UserNumber>> {
     let pool_key = keys::number_pool();
     let mut pool = read::<NumberPoolRecord>(view, &pool_key)?;
     // The view lacks the writes of this command, and a name may occur twice.
     let mut issued = BTreeMap::new();
     let mut numbers = Vec::with_capacity(users.len());
-    for user in users {
+    for (position, user) in users.iter().enumerate() {
         if let Some(number) = lookup(view, app, user, effects.level())?.or(issued.get(user).copied()) {
             numbers.push(number);
             continue;
         }
-        let Some(ranges) = pool.as_mut().map(|pool| &mut pool.ranges) else {
-            return Ok(None);
-        };
-        let Some(range) = ranges.first_mut() else {
-            return Ok(None);
-        };
+        let exhausted = || EarlyExit::with(Reply::NumbersExhausted);
+        let ranges = &mut pool.as_mut().ok_or_else(exhausted)?.ranges;
+        let range = ranges.first_mut().ok_or_else(exhausted)?;
         let number = UserNumber(range.start);
         range.start = increment(&pool_key, range.start)?;
         if range.start >= range.end {
             ranges.remove(0);
         }
         issued.insert(user, number);
+        Indexed { app, user, number }.register(view, terms.get(position), effects)?;
         numbers.push(number);
     }
     if let Some(pool) = pool.filter(|_| !issued.is_empty()) {
@@ -77,7 +77,7 @@ fn register(
     for (user, number) in issued {
         effects.put(keys::user(app, user), &UserRecord { number });
     }
-    Ok(Some(numbers))
+    Ok(numbers)
 }
 
 /// A user's number; `None` if the name is free, and a refusal if it cannot be registered.

@@ -105,6 +105,11 @@ pub(super) fn update(
     Ok(Reply::Done)
 }
 
+/// A group's record, or the refusal for an unknown group.
+pub(super) fn record(view: &dyn View, GroupRef { app, group }: GroupRef<'_>) -> Outcome<GroupRecord> {
+    read(view, &keys::group(app, group))?.ok_or_else(|| unknown(group))
+}
+
 /// The refusal for a group that does not exist.
 pub(super) fn unknown(group: &GroupId) -> EarlyExit {
     EarlyExit::refused(Code::GroupUnknown, format!("there is no group {group}"))

@@ -30,19 +30,33 @@ pub(super) fn join(
     group::refuse_app_number(number)?;
     group::refuse_erased(view, number)?;
     let GroupRef { app, group } = group_ref;
-    let group_key = keys::group(app, group);
-    let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
-        return Err(group::unknown(group));
-    };
+    let record = group::record(view, group_ref)?;
     ban::refuse_banned(view, group_ref, number, at_ms)?;
     if record.closed && read::<MemberRecord>(view, &keys::member(app, group, number))?.is_none() {
-        let text = format!("only the app's back end may add members to {group}");
+        let text = if record.accepts_invitations {
+            format!("{group} is a private group; joining it needs an invitation")
+        } else {
+            format!("only the app's back end may add members to {group}")
+        };
         return Err(EarlyExit::refused(Code::Forbidden, text));
     }
+    add(view, group_ref, record, user, number, at_ms, effects)
+}
+
+/// Adds a user who may join.
+pub(super) fn add(
+    view: &dyn View,
+    group_ref: GroupRef<'_>,
+    mut record: GroupRecord,
+    user: &UserId,
+    number: UserNumber,
+    at_ms: u64,
+    effects: &mut Effects,
+) -> Outcome {
     let changed = begin_membership(view, group_ref, &mut record, user, number, at_ms, effects)?;
     if changed {
         notifications::resize_group(view, group_ref, [record.members - 1, record.members], effects)?;
-        effects.put(group_key, &record);
+        effects.put(keys::group(group_ref.app, group_ref.group), &record);
     }
     Ok(Reply::Membership {
         version: record.version,

@@ -8,6 +8,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupRef};
 
+use super::names::Indexed;
 use super::{group, manage, query};
 use crate::command::{SetDisplayInfo, SetProfile};
 use crate::effect::Effects;
@@ -30,6 +31,10 @@ pub(super) fn set_profile(view: &dyn View, set: &SetProfile, effects: &mut Effec
     let record = ProfileRecord {
         profile: set.update.applied_to(&old),
     };
+    if record.profile.display_name != old.display_name {
+        let (app, user, number) = (&set.app, &set.user, set.number);
+        Indexed { app, user, number }.set_terms(view, set.terms.as_deref(), effects)?;
+    }
     if record.profile != old {
         if record.profile == UserProfile::default() {
             effects.delete(keys::profile(set.number))
@@ -79,8 +84,10 @@ pub(super) fn set_display_info(view: &dyn View, set: &SetDisplayInfo, effects: &
     Ok(Reply::Profile(ProfileReply::Heading(record.heading)))
 }
 
-/// Removes the profile of a user who is being erased.
+/// Removes the profile and the indexed names of a user who is being erased.
 pub(super) fn erase_user(view: &dyn View, subject: &Subject, effects: &mut Effects) -> Outcome<()> {
+    let (app, user, number) = (&subject.app, &subject.user, subject.number);
+    Indexed { app, user, number }.erase(view, effects)?;
     let key = keys::profile(subject.number);
     if view.get(&key)?.is_some() {
         effects.delete(key);

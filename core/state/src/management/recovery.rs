@@ -10,6 +10,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupRef, ShardId, UserI
 use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, Fence, FenceKind};
 
 use super::access::AccessContext;
+use super::names::Indexed;
 use super::{group_deletion, roster};
 use crate::batch::Batch;
 use crate::command::recovery::{Reference, ReferenceContent};
@@ -82,7 +83,11 @@ pub(crate) fn restore_users(
         let key = keys::user(app, user);
         match read::<UserRecord>(batch, &key)? {
             Some(existing) if existing.number != *number => displaced.push(*number),
-            None if !is_erased(batch, *number)? => batch.put(&key, &UserRecord { number: *number })?,
+            None if !is_erased(batch, *number)? => batch.run(|view, effects| {
+                let number = *number;
+                effects.put(key, &UserRecord { number });
+                Ok(Indexed { app, user, number }.register(view, None, effects)?)
+            })?,
             _ => {}
         }
     }

@@ -50,7 +50,21 @@ pub(crate) fn permissions(
     }
 }
 
-/// Whether a user has the creator's rights. Only the app can kick the creator, and that ends them for good.
+/// [`permissions`], or the refusal of a caller who is not a member.
+pub(super) fn member_permissions(
+    view: &dyn View,
+    GroupRef { app, group }: GroupRef<'_>,
+    record: &GroupRecord,
+    caller: UserNumber,
+) -> Outcome<Permissions> {
+    if view.get(&keys::member(app, group, caller))?.is_none() {
+        let text = format!("the caller is not a member of {group}");
+        return Err(EarlyExit::refused(Code::NotMember, text));
+    }
+    Ok(permissions(view, app, group, record, caller)?)
+}
+
+/// Whether a user has the creator's rights. Only the app can kick the creator, and that ends them until a hand-over.
 pub(crate) fn is_creator(
     view: &dyn View,
     app: &AppId,
@@ -62,7 +76,7 @@ pub(crate) fn is_creator(
         return Ok(false);
     }
     let ledger = read::<LedgerRecord>(view, &keys::ledger(app, group_id, number))?;
-    Ok(ledger.is_none_or(|ledger| ledger.kicked == 0)
+    Ok(ledger.is_none_or(|ledger| ledger.kicked <= group.creator_since)
         || !cluster_version::read(view)?.demotes_kicked_creators())
 }
 

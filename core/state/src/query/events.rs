@@ -173,6 +173,7 @@ impl PageReader<'_> {
     }
 
     /// The event of a reference, or of one of its members; `None` if the filter does not select it.
+    #[expect(clippy::too_many_lines, reason = "one arm per reference")]
     fn resolve(
         &self,
         reference: &EventReference,
@@ -233,6 +234,9 @@ impl PageReader<'_> {
                 number,
                 until_ms,
             } => self.suspension(user, *number, *until_ms)?,
+            EventReference::Profile { user, number } if selects(&EventType::UserProfileChanged, None) => {
+                Some((EventType::UserProfileChanged, self.profile(user, *number)?))
+            }
             EventReference::Report(report) => self.report(report)?,
             EventReference::Reaction(reaction) => self.reaction(reaction)?,
             EventReference::Pin(pin) => {
@@ -244,6 +248,14 @@ impl PageReader<'_> {
                 Some((EventType::UserErased, EventSubject::User(*number)))
             }
             _ => None,
+        })
+    }
+
+    fn profile(&self, user: &UserId, number: UserNumber) -> Result<EventSubject, ApplyError> {
+        Ok(EventSubject::Profile {
+            user: redact_erased(self.view, user.clone(), number)?,
+            number,
+            profile: Box::new(super::profile(self.view, number)?),
         })
     }
 
@@ -406,6 +418,7 @@ fn size(subject: &EventSubject) -> usize {
                 reaction,
                 ..
             } => reaction.as_str().len() + event.message.as_ref().map_or(0, |message| message.size()),
+            EventSubject::Profile { profile, .. } => profile.display_name.len() + profile.avatar_url.len() + profile.data.len(),
             EventSubject::Member { roles, .. } => roles.iter().map(|role| role.as_str().len() + 1).sum(),
             EventSubject::Group { .. } | EventSubject::User(_) | EventSubject::Suspension { .. } => 0,
         }

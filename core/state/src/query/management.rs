@@ -101,6 +101,7 @@ pub fn group_info(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Optio
         limits: record.limits,
         allowed_reactions: record.allowed_reactions,
         closed: record.closed,
+        accepts_invitations: record.accepts_invitations,
         list_interval_s: record.list_interval_s,
         presence_visible: record.presence_visible,
         kind: record.kind,

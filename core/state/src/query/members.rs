@@ -27,37 +27,54 @@ pub fn list_members(
     caller: UserNumber,
     query: &MemberQuery,
 ) -> Result<Result<MemberPage, Refusal>, ApplyError> {
-    let GroupRef { app, group: name } = group_ref;
-    let Some(group) = read::<GroupRecord>(view, &keys::group(app, name))? else {
-        return refuse(Code::GroupUnknown, format!("there is no group {name}"));
+    let channel = match query {
+        MemberQuery::Page { channel, .. } => channel.as_ref(),
+        MemberQuery::Find(_) => None,
     };
-    let Some(reader) = MemberAccess::of(view, group_ref, caller)? else {
-        let text = format!("only members of {name} may list its members");
-        return refuse(Code::NotMember, text);
+    let (group, channel) = match authorize(view, group_ref, Some(caller), channel)? {
+        Ok(authorized) => authorized,
+        Err(refusal) => return Ok(Err(refusal)),
     };
-    if !role::permissions(view, app, name, &group, caller)?.has(Permissions::LIST_MEMBERS) {
-        let text = format!("listing the members of {name} requires the permission `list_members`");
-        return refuse(Code::Forbidden, text);
-    }
-    let list = MemberList {
-        view,
-        group_ref,
-        group,
-        reader,
-    };
+    let list = MemberList { view, group_ref, group };
     match query {
-        MemberQuery::Page {
-            channel,
-            cursor,
-            limit,
-        } => list.page(channel.as_ref(), cursor.as_deref(), *limit),
+        MemberQuery::Page { cursor, limit, .. } => list.page(channel.as_ref(), cursor.as_deref(), *limit),
         MemberQuery::Find(users) => list.find(users),
     }
 }
 
-type PageResult = Result<Result<MemberPage, Refusal>, ApplyError>;
+/// The records of a group and of one of its channels, if `caller` may list their members. The app (`None`) always may.
+pub(super) fn authorize(
+    view: &dyn View,
+    group_ref: GroupRef<'_>,
+    caller: Option<UserNumber>,
+    channel: Option<&ChannelId>,
+) -> Refusable<(GroupRecord, Option<ChannelRecord>)> {
+    let GroupRef { app, group: name } = group_ref;
+    let Some(group) = read::<GroupRecord>(view, &keys::group(app, name))? else {
+        return refuse(Code::GroupUnknown, format!("there is no group {name}"));
+    };
+    let mut reader = None;
+    if let Some(caller) = caller {
+        reader = MemberAccess::of(view, group_ref, caller)?;
+        if reader.is_none() {
+            return refuse(Code::NotMember, format!("only members of {name} may list its members"));
+        }
+        if !role::permissions(view, app, name, &group, caller)?.has(Permissions::LIST_MEMBERS) {
+            let text = format!("listing the members of {name} requires the permission `list_members`");
+            return refuse(Code::Forbidden, text);
+        }
+    }
+    let Some(channel) = channel else { return Ok(Ok((group, None))) };
+    match read::<ChannelRecord>(view, &keys::channel(app, name, channel))? {
+        Some(channel) if reader.as_ref().map_or(Ok(true), |reader| reader.can_access(&channel))? => Ok(Ok((group, Some(channel)))),
+        _ => refuse(Code::ChannelUnknown, "the group has no such channel".to_owned()),
+    }
+}
 
-fn refuse(code: Code, text: String) -> PageResult {
+type Refusable<T> = Result<Result<T, Refusal>, ApplyError>;
+type PageResult = Refusable<MemberPage>;
+
+fn refuse<T>(code: Code, text: String) -> Refusable<T> {
     Ok(Err(Refusal::Code { code, text }))
 }
 
@@ -66,7 +83,6 @@ struct MemberList<'a> {
     view: &'a dyn View,
     group_ref: GroupRef<'a>,
     group: GroupRecord,
-    reader: MemberAccess<'a>,
 }
 
 impl MemberList<'_> {
@@ -87,18 +103,11 @@ impl MemberList<'_> {
         }))
     }
 
-    fn page(&self, channel: Option<&ChannelId>, cursor: Option<&str>, limit: u32) -> PageResult {
-        let channel = match channel {
-            None => None,
-            Some(name) => match self.accessible(name)? {
-                Some(channel) => Some(channel),
-                None => return refuse(Code::ChannelUnknown, "the group has no such channel".to_owned()),
-            },
-        };
+    fn page(&self, channel: Option<&ChannelRecord>, cursor: Option<&str>, limit: u32) -> PageResult {
         let scope = CursorScope {
             of: self.group_ref,
             since: self.group.since,
-            channel: channel.as_ref().map(|channel| channel.info.number),
+            channel: channel.map(|channel| channel.info.number),
         };
         let Some(after) = cursor.map_or(Some(UserNumber(0)), |cursor| scope.decode(cursor)) else {
             let text = "invalid cursor: use the `next` of a page of the same group and channel";
@@ -108,7 +117,7 @@ impl MemberList<'_> {
             0 => MEMBERS_MAX,
             limit => limit.min(MEMBERS_MAX),
         };
-        let merge = Merge::new(self.view, self.indexes(channel.as_ref(), after)?)?;
+        let merge = Merge::new(self.view, self.indexes(channel, after)?)?;
         let (members, next) = self.collect(merge, after, limit)?;
         Ok(Ok(MemberPage {
             members,
@@ -138,15 +147,6 @@ impl MemberList<'_> {
             last = number;
         }
         Ok((members, None))
-    }
-
-    /// A channel, unless it does not exist or the reader has no access.
-    fn accessible(&self, name: &ChannelId) -> Result<Option<ChannelRecord>, ApplyError> {
-        let key = keys::channel(self.group_ref.app, self.group_ref.group, name);
-        Ok(match read::<ChannelRecord>(self.view, &key)? {
-            Some(channel) if self.reader.can_access(&channel)? => Some(channel),
-            _ => None,
-        })
     }
 
     /// The indexes whose union contains the list. An access list still names deleted roles and user groups, which are skipped.

@@ -14,8 +14,9 @@ use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::incarnation::{self, Incarnation};
 use crate::keys;
+use crate::management::names::is_own_term;
 use crate::record::{
-    ErasedRecord, ErasureRecord, ErasuresRecord, ListSettingsRecord, Record as _, TokenOwnerRecord,
+    ErasedRecord, ErasureRecord, ErasuresRecord, ListSettingsRecord, NameBackfillRecord, Record as _, TokenOwnerRecord,
     UserRecord,
 };
 
@@ -121,6 +122,8 @@ impl Repairs {
     ) -> Result<bool, ApplyError> {
         let is_removed = if let Some(number) = keys::owner_number(key) {
             !self.is_live(number)
+        } else if let Some((_, number)) = keys::name_term_of(key) {
+            !self.is_live(number)
         } else if keys::table(key) == keys::TOKEN_OWNER {
             !self.is_live(TokenOwnerRecord::decode(key, value)?.holder.user)
         } else if let Some(name) = keys::owner_name(key) {
@@ -176,6 +179,9 @@ impl Repairs {
                     .is_some_and(|owner| owner.id == shard)
                 {
                     effects.put(keys::user(app, user), &UserRecord { number });
+                    if effects.level().indexes_names() && !is_own_term(user.as_str()) {
+                        effects.put(keys::name_backfill(), &NameBackfillRecord::default());
+                    }
                 }
             } else if violation.job.is_some()
                 && erasure.is_none_or(|erasure| !erasure.tombstoned.contains(&shard))

@@ -75,6 +75,9 @@ pub enum EventReference {
         number: UserNumber,
         until_ms: u64,
     },
+    /// A change of a user's profile, which is looked up at each read. An erasure replaces the name. From cluster version 5.
+    #[doc(hidden)]
+    Profile { user: UserId, number: UserNumber },
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

@@ -1,5 +1,6 @@
 //! The records of the management plane.
 
+use throng_protocol::cluster::invitations::JoinPolicy;
 use throng_protocol::cluster::{DeliverySettings, GroupKind};
 
 use super::*;
@@ -53,7 +54,7 @@ pub struct GroupRecord {
     /// The limits that the app has set for the group.
     #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
-    /// Whether only the app's back end may add members.
+    /// Whether users cannot join without an invitation.
     pub closed: bool,
     /// Whether the creator has `list_members` without a role: only in groups created since that permission exists.
     #[serde(with = "Since::<3>")]
@@ -72,6 +73,28 @@ pub struct GroupRecord {
     /// The only reactions that members may add; `None` for all.
     #[serde(with = "Since::<4>")]
     pub allowed_reactions: Option<Vec<throng_protocol::model::ReactionName>>,
+    /// Whether it accepts invitations although it is closed. Its managers may then open it.
+    #[serde(with = "Since::<5>")]
+    pub accepts_invitations: bool,
+    /// The group's version when it was handed over to `creator`; 0 if it never was.
+    #[serde(with = "Since::<5>")]
+    pub creator_since: u64,
+}
+
+impl GroupRecord {
+    pub(crate) fn join_policy(&self) -> JoinPolicy {
+        match (self.closed, self.accepts_invitations) {
+            _ if self.kind == GroupKind::Direct => JoinPolicy::Locked,
+            (false, _) => JoinPolicy::Open,
+            (true, true) => JoinPolicy::Invitation,
+            (true, false) => JoinPolicy::Locked,
+        }
+    }
+
+    pub(crate) fn set_join_policy(&mut self, policy: JoinPolicy) {
+        self.closed = policy != JoinPolicy::Open;
+        self.accepts_invitations = policy == JoinPolicy::Invitation;
+    }
 }
 
 /// Management: the tombstone of a deleted group, until its name is reused.

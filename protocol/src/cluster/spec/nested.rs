@@ -4,6 +4,7 @@
 //! `table.rs`, and in the `spec` of each command of `throng-state` that carries it.
 
 use crate::cluster::events::WebhookChange;
+use crate::cluster::invitations::JoinPolicy;
 use crate::cluster::moderation::ModerationChange;
 use crate::cluster::push::{MemberSelection, MessageSelection};
 use crate::cluster::{
@@ -29,6 +30,7 @@ declared_variants! {
     AppChange: Create, Delete, AddKey, RemoveKey, RemoveApiKey;
     FenceKind: Kick, Left, Mute, Rights, Access, Channel;
     ChannelPrefsChange: Pin, Hide, Draft;
+    JoinPolicy: Open, Invitation, Locked;
     MemberQuery: Page, Find;
     MemberSelection: Listed, Walk;
     MessageSelection: Range, Listed;

@@ -10,6 +10,8 @@ use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::files::FilesRequest;
 use crate::cluster::inbox::InboxRequest;
+use crate::cluster::invitations::{InvitationRequest, JoinPolicy};
+use crate::cluster::names::NamesRequest;
 use crate::cluster::moderation::ModerationRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
@@ -27,7 +29,7 @@ use crate::cluster::{
     NodesRequest, NotifyRequest, ProfileRequest, Request, Requester, RuleChange, ShardRequest,
     UpgradeRequest, UserRequest,
 };
-use crate::model::ClusterVersion;
+use crate::model::{ClusterVersion, Permissions};
 use crate::model::ids::{AppId, GroupId};
 use crate::model::limits::PAGE_BYTES_TARGET;
 use crate::model::rate_limit::Target;
@@ -62,6 +64,11 @@ impl Feature {
     .on_entry();
     pub const FOLLOWED_THREADS: Self = Self::new(ClusterVersion::follows_threads, "followed threads need");
     pub const IMPORT: Self = Self::new(ClusterVersion::imports_history, "history import needs").on_entry();
+    pub const INVITATIONS: Self = Self::new(
+        ClusterVersion::stores_invitations,
+        "private groups and invitations need",
+    )
+    .on_entry();
     pub const KEY_LOCKS: Self = Self::new(
         ClusterVersion::protects_extensions,
         "locks of extension keys need",
@@ -76,6 +83,7 @@ impl Feature {
         "word lists and hooks need",
     )
     .on_entry();
+    pub const NAME_SEARCH: Self = Self::new(ClusterVersion::indexes_names, "the search for members and users needs").on_entry();
     pub const NAME_REVIEWS: Self =
         Self::new(ClusterVersion::reviews_names, "`review_names` needs").on_entry();
     pub const WORD_PATTERNS: Self = Self::new(
@@ -138,6 +146,7 @@ impl Request {
             Self::Files(request) => request.spec(),
             Self::Search(request) => request.spec(),
             Self::Suspensions(request) => request.spec(),
+            Self::Names(request) => request.spec(),
             Self::Import(request) => Spec::new(12, NOT_EDGE)
                 .requires(Feature::IMPORT)
                 .routed(Route::Shard(request.shard))
@@ -204,6 +213,37 @@ impl GroupRequest {
             .with_user(request.requester())
             .requires(Feature::BANS)
             .wire_13_if(request.needs_attribution(), Feature::ATTRIBUTION),
+            Self::CreateWithPolicy { members_max, policy, .. } => {
+                row(13, edge_if(members_max.is_none() && *policy != JoinPolicy::Locked)).requires(Feature::INVITATIONS)
+            }
+            Self::Invitations(request) => request.spec(app, group),
+        }
+    }
+}
+
+impl InvitationRequest {
+    fn spec<'a>(&self, app: &'a AppId, group: &'a GroupId) -> Spec<'a> {
+        let row = |user: Option<_>| {
+            let spec = Spec::new(13, edge_if(user.is_some())).requires(Feature::INVITATIONS);
+            spec.by_key(Group(app, group)).with_user(user)
+        };
+        match self {
+            Self::Create { by, .. } => row(*by),
+            Self::Revoke { by, .. } => row(*by).moderation(),
+            Self::Accept { number, .. } => row(Some(*number)),
+            Self::List { by: user } | Self::Preview { holder: user, .. } => row(*user).read_only(),
+            Self::Policy { by } => row(Some(*by)).read_only(),
+        }
+    }
+}
+
+impl NamesRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers| Spec::control(13, peers).requires(Feature::NAME_SEARCH);
+        match self {
+            Self::Members { app, group, by, .. } => row(edge_if(by.is_some())).by_key(Group(app, group)).with_user(*by),
+            Self::Users { app, .. } => row(NOT_EDGE).routed(Route::Local).charged_to(QueueOwner::App(app)),
+            Self::Terms { shard, .. } | Self::DisplayNames { shard, .. } => row(CORE).routed(Route::Shard(*shard)).leaf(),
         }
     }
 }
@@ -224,8 +264,11 @@ impl FenceRequest {
                 .wire_13_if(requester.is_none() && !note.is_empty(), Feature::ATTRIBUTION),
             Self::ArchiveChannel { .. } | Self::SetRetention { .. } => row(1, NOT_EDGE),
             Self::PutRole { permissions, .. } => {
-                let lists_react = permissions.names().any(|name| name == "react");
-                row(1, NOT_EDGE).wire_13_if(lists_react, Feature::REACT)
+                // `ALL` has every bit, also in the requests of older releases.
+                let lists = |permission| permissions.has(permission) && *permissions != Permissions::ALL;
+                row(1, NOT_EDGE)
+                    .wire_13_if(lists(Permissions::REACT), Feature::REACT)
+                    .wire_13_if(lists(Permissions::INVITE), Feature::INVITATIONS)
             }
             Self::RemoveRole { .. } | Self::AssignRoles { .. } => row(1, NOT_EDGE),
             Self::ChangeAccess { .. } | Self::SetLimits { .. } => row(1, NOT_EDGE),
@@ -234,6 +277,9 @@ impl FenceRequest {
                 .requires(Feature::BULK_REMOVAL)
                 .wire_13_if(!note.is_empty(), Feature::ATTRIBUTION),
             Self::SetReactions { .. } => row(12, NOT_EDGE).requires(Feature::REACTIONS),
+            Self::SetJoinPolicy { by, .. } | Self::HandOver { by, .. } => row(13, edge_if(by.is_some()))
+                .with_user(*by)
+                .requires(Feature::INVITATIONS),
         }
     }
 }
@@ -452,6 +498,9 @@ impl ProfileRequest {
                 .with_user(*requester),
             Self::Changes { shard, .. } => read(11, ALL).routed(Route::Shard(*shard)),
             Self::Settings { .. } => read(11, NOT_EDGE).routed(META).leaf(),
+            Self::SetSettings { update, .. } if update.private_groups == Some(true) => {
+                row(13, NOT_EDGE).requires(Feature::INVITATIONS).routed(META)
+            }
             Self::SetSettings { update, .. } if update.report_evidence_s.flatten().is_some() => {
                 row(13, NOT_EDGE).requires(Feature::EVIDENCE).routed(META)
             }

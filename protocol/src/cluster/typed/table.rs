@@ -19,6 +19,8 @@ use crate::cluster::blocks::BlockPair;
 use crate::cluster::events::{ActiveWebhook, EventsOverview, EventsReply, EventsRequest, Webhook};
 use crate::cluster::files::{FilesReply, FilesRequest, SignedUpload, SignedUrls, VerifyReport};
 use crate::cluster::inbox::{InboxPage, InboxReply, InboxRequest, JournalPosition, MissedEntries};
+use crate::cluster::invitations::{GroupPreview, InvitationInfo, InvitationReply, InvitationRequest, JoinPolicy};
+use crate::cluster::names::{NameMatches, NamesReply, NamesRequest, TermPage};
 use crate::cluster::moderation::{
     AppModeration, HookStatus, ModerationPolicy, ModerationReply, ModerationRequest, WordAction, WordList,
 };
@@ -99,7 +101,7 @@ signatures! {
 
 signatures! {
     GroupRequest => GroupRequest = identity;
-    CreateGroup | Join | Leave | SetPresence -> () = reply!(Reply::Done => ());
+    CreateGroup | CreateWithPolicy | Join | Leave | SetPresence -> () = reply!(Reply::Done => ());
     CreateChannel | Channel -> (ChannelInfo, bool) = reply!(Reply::Channel { info, private } => (info, private));
     Grant -> Grant = reply!(Reply::Grant(grant) => grant);
     Info -> GroupInfo = reply!(Reply::Group(info) => info);
@@ -145,9 +147,26 @@ signatures! {
 }
 
 signatures! {
+    InvitationRequest => GroupRequest = |request| GroupRequest::Invitations(Box::new(request));
+    Create -> InvitationInfo = boxed!(Invitations, InvitationReply::Created(invitation) => invitation);
+    List -> Vec<InvitationInfo> = boxed!(Invitations, InvitationReply::List(invitations) => invitations);
+    Revoke -> bool = boxed!(Invitations, InvitationReply::Revoked { existed } => existed);
+    Preview -> GroupPreview = boxed!(Invitations, InvitationReply::Preview(preview) => preview);
+    Accept -> () = reply!(Reply::Done => ());
+    Policy -> (JoinPolicy, bool) = boxed!(Invitations, InvitationReply::Policy { policy, is_creator } => (policy, is_creator));
+}
+
+signatures! {
+    NamesRequest => Request = Request::from;
+    Members | Users -> NameMatches = boxed!(Names, NamesReply::Matches(matches) => matches);
+    Terms -> TermPage = boxed!(Names, NamesReply::Terms(page) => page);
+    DisplayNames -> Vec<Option<String>> = boxed!(Names, NamesReply::DisplayNames(names) => names);
+}
+
+signatures! {
     FenceRequest => FenceRequest = identity;
     Kick | Mute | ArchiveChannel | PutRole | RemoveRole | AssignRoles | SetRetention | ChangeAccess | SetLimits | SetListInterval
-        | SetReactions -> response::Fenced =
+        | SetReactions | SetJoinPolicy | HandOver -> response::Fenced =
         reply!(Reply::Fenced { version, pending, more } => response::Fenced { version, pending, more });
     Remove -> (u32, response::Fenced) =
         reply!(Reply::Removed { removed, version, pending, more } => (removed, response::Fenced { version, pending, more }));

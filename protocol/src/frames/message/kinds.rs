@@ -294,5 +294,5 @@ macro_rules! list {
 
 list! {
     (opening session group log subscription rights change signal mention version hidden channel service membership unread listing
-        member profile notify device skipped presence inbox direct moderation reaction thread receipt file_frames search)
+        member profile notify device skipped presence inbox direct moderation reaction thread receipt file_frames search invitation)
 }

@@ -2,10 +2,10 @@
 
 use super::CommandError;
 use crate::frames::message::{
-    Ban, KeepChannel, Kick, Mute, ReadReports, Request, Search, Send, SetNotifications, SetQuietHours, Signal,
+    AcceptInvitation, PreviewInvitation, RevokeInvitation, Ban, KeepChannel, Kick, Mute, ReadReports, Request, Search, Send, SetNotifications, SetQuietHours, Signal,
 };
 use crate::model::limits::{
-    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
+    DISPLAY_NAME_BYTES_MAX, INVITATION_CODE_BYTES_MAX, INVITATION_LIFETIME_S_MAX, BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
     FRAME_BYTES_MAX, HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX,
     LIST_VERSION_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX,
     ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REACTORS_LISTED_MAX, REPORTERS_MAX,
@@ -21,6 +21,7 @@ use crate::model::{
 const ADDRESS_BYTES_MAX: usize = 512;
 
 /// Validates a request and normalizes it for the wire.
+#[expect(clippy::too_many_lines, reason = "one arm per request")]
 pub(super) fn validate(mut request: Request) -> Result<Request, CommandError> {
     match &mut request {
         Request::Send(send) => send.check()?,
@@ -43,6 +44,19 @@ pub(super) fn validate(mut request: Request) -> Result<Request, CommandError> {
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
         Request::ReadReactors(read) => at_most("limit", read.limit as usize, REACTORS_LISTED_MAX)?,
         Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
+        Request::SearchMembers(search) => {
+            at_most("prefix", search.prefix.len(), DISPLAY_NAME_BYTES_MAX)?;
+            at_most("limit", search.limit as usize, MEMBERS_MAX)?;
+        }
+        Request::CreateInvitation(create) => {
+            let max = INVITATION_LIFETIME_S_MAX as usize;
+            at_most("lifetime_s", create.lifetime_s as usize, max)?;
+        }
+        Request::RevokeInvitation(RevokeInvitation { code, .. })
+        | Request::PreviewInvitation(PreviewInvitation { code, .. })
+        | Request::AcceptInvitation(AcceptInvitation { code, .. }) => {
+            at_most("code", code.len(), INVITATION_CODE_BYTES_MAX)?;
+        }
         Request::ReadOnline(read) if read.users.is_empty() => {
             return Err(invalid("users", "must not be empty"));
         }

@@ -43,7 +43,7 @@ pub(super) enum OrderingKey {
     Receipts(Key),
     /// Writes and reads of whether the user shares receipts.
     ReceiptSharing,
-    /// Creating, joining and leaving a group, which change the user's own membership.
+    /// Creating, joining, leaving and handing over a group, which change the user's own membership. Also closing and opening it.
     OwnMembership(GroupId),
     /// Whether a channel is pinned.
     Pin(Key),
@@ -104,6 +104,10 @@ impl Operations {
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })
             | Request::Leave(Leave { group, .. }) => OrderingKey::OwnMembership(group.clone()),
+            Request::CreateGroupWithPolicy(message::CreateGroupWithPolicy { group, .. })
+            | Request::AcceptInvitation(message::AcceptInvitation { group, .. })
+            | Request::SetJoinPolicy(message::SetJoinPolicy { group, .. })
+            | Request::HandOver(message::HandOver { group, .. }) => OrderingKey::OwnMembership(group.clone()),
             Request::KeepChannel(update) => {
                 let key = (update.group.clone(), update.channel.clone());
                 match update.change {
