@@ -42,7 +42,7 @@ objects! {
     User { user: UserId, display_name: Option<String>, avatar_url: Option<String>, data: Option<String> }
     Group {
         group: GroupId, creator: Option<UserId>, members_max: Option<u64>, title: Option<String>,
-        topic: Option<String>, join: Option<Join>, default_channel: Option<ChannelId>,
+        topic: Option<String>, join: Option<Join>, invitations: Option<bool>, default_channel: Option<ChannelId>,
     }
     Role { group: GroupId, role: RoleId, #[serde(default)] permissions: Vec<String> }
     Member { group: GroupId, user: UserId, #[serde(default)] roles: Vec<RoleId> }

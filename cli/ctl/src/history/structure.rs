@@ -249,9 +249,15 @@ impl Line<'_> {
         let line = self.1;
         let path = self.path("");
         let creator = line["creator"].as_str().unwrap_or(PLACEHOLDER_CREATOR);
+        let policy = pick(line, &["join", "invitations"]);
         if self.0.find(&path).await?.is_none() {
             let body = json!({ "creator": creator, "members_max": line["members_max"] });
-            self.put("", body).await?;
+            let mut with_policy = body.clone();
+            with_policy["policy"] = policy.clone();
+            // Below cluster version 5 a creation takes no policy, and every new group is open.
+            if line["join"].is_null() || self.put("", with_policy).await.is_err() {
+                self.put("", body).await?;
+            }
         }
         let group: Value = self.0.get(&path).await?;
         check_creator(line, &group)?;
@@ -260,7 +266,7 @@ impl Line<'_> {
             self.send(Method::DELETE, &member, Value::Null).await?;
         }
         if line["join"] == "closed" {
-            self.put("/policy", pick(line, &["join"])).await?;
+            self.put("/policy", policy).await?;
         }
         self.set_title_and_topic("/profile").await
     }
