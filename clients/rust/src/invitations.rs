@@ -81,13 +81,25 @@ impl Client {
     /// `closed` is set.
     pub async fn create_group_with_policy(&self, group: &GroupId, closed: bool) -> Result<(), RequestError> {
         let (request, group) = (UNSENT, group.clone());
-        self.call(CreateGroupWithPolicy { request, group, closed }).await.map(drop)
+        self.call(CreateGroupWithPolicy {
+            request,
+            group,
+            closed,
+        })
+        .await
+        .map(drop)
     }
 
     /// Closes or opens a group. Requires the permission `manage`, and that the app has not locked the group.
     pub async fn set_join_policy(&self, group: &GroupId, closed: bool) -> Result<(), RequestError> {
         let (request, group) = (UNSENT, group.clone());
-        self.call(SetJoinPolicy { request, group, closed }).await.map(drop)
+        self.call(SetJoinPolicy {
+            request,
+            group,
+            closed,
+        })
+        .await
+        .map(drop)
     }
 
     /// Reads who may join a group of the user.
@@ -108,7 +120,11 @@ impl Client {
     }
 
     /// Creates an invitation, which ends early if the user loses the permission `invite` that this requires.
-    pub async fn create_invitation(&self, group: &GroupId, options: InvitationOptions) -> Result<Invitation, RequestError> {
+    pub async fn create_invitation(
+        &self,
+        group: &GroupId,
+        options: InvitationOptions,
+    ) -> Result<Invitation, RequestError> {
         let create = CreateInvitation {
             request: UNSENT,
             group: group.clone(),
@@ -130,11 +146,17 @@ impl Client {
     /// Ends one of the [invitations](Self::invitations). Its users stay members. Idempotent.
     pub async fn revoke_invitation(&self, group: &GroupId, code: &str) -> Result<(), RequestError> {
         let (request, group, code) = (UNSENT, group.clone(), code.to_owned());
-        self.call(RevokeInvitation { request, group, code }).await.map(drop)
+        self.call(RevokeInvitation { request, group, code })
+            .await
+            .map(drop)
     }
 
     /// Reads the title and size of the group to which a code invites. Every invalid code is `forbidden` alike.
-    pub async fn preview_invitation(&self, group: &GroupId, code: &str) -> Result<InvitationPreview, RequestError> {
+    pub async fn preview_invitation(
+        &self,
+        group: &GroupId,
+        code: &str,
+    ) -> Result<InvitationPreview, RequestError> {
         let (request, group, code) = (UNSENT, group.clone(), code.to_owned());
         let preview = self.call(PreviewInvitation { request, group, code }).await?;
         Ok(InvitationPreview {
@@ -147,7 +169,9 @@ impl Client {
     /// Joins a group with a code. For a member it does nothing, so a retry spends no use.
     pub async fn accept_invitation(&self, group: &GroupId, code: &str) -> Result<(), RequestError> {
         let (request, group, code) = (UNSENT, group.clone(), code.to_owned());
-        self.call(AcceptInvitation { request, group, code }).await.map(drop)
+        self.call(AcceptInvitation { request, group, code })
+            .await
+            .map(drop)
     }
 }
 

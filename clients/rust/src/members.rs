@@ -126,7 +126,11 @@ pub struct MemberMatches {
 
 impl Client {
     /// Searches a group's members by name, as for the completion of a mention. Requires the permission `list_members`.
-    pub async fn search_members(&self, group: &GroupId, search: MemberSearch) -> Result<MemberMatches, RequestError> {
+    pub async fn search_members(
+        &self,
+        group: &GroupId,
+        search: MemberSearch,
+    ) -> Result<MemberMatches, RequestError> {
         let search = SearchMembers {
             request: UNSENT,
             group: group.clone(),

@@ -15,9 +15,9 @@ use crate::error::ApiError;
 /// import must not use up the allowance of live traffic.
 pub fn is_exempt(method: &Method, route: &str) -> bool {
     match route {
-        "/v1/groups/{group}/members/{user}" | "/v1/groups/{group}/channels/{channel}/messages/{message}" => {
-            method == Method::DELETE
-        }
+        "/v1/groups/{group}/members/{user}"
+        | "/v1/groups/{group}/invitations/{code}"
+        | "/v1/groups/{group}/channels/{channel}/messages/{message}" => method == Method::DELETE,
         "/v1/groups/{group}/bans/{user}" | "/v1/users/{user}/suspension" => {
             method == Method::PUT || method == Method::DELETE
         }

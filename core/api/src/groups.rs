@@ -146,9 +146,9 @@ pub struct Policy {
 impl Policy {
     fn parse(self) -> Result<JoinPolicy, ApiError> {
         match (self.join, self.invitations) {
-            (Join::Open, Some(false)) => {
-                Err(ApiError::invalid("an open group always accepts invitations; omit `invitations`"))
-            }
+            (Join::Open, Some(false)) => Err(ApiError::invalid(
+                "an open group always accepts invitations; omit `invitations`",
+            )),
             (Join::Open, _) => Ok(JoinPolicy::Open),
             (Join::Closed, Some(true)) => Ok(JoinPolicy::Invitation),
             (Join::Closed, _) => Ok(JoinPolicy::Locked),
@@ -272,9 +272,13 @@ pub async fn put_group(
     let number = number(&api, &caller.app, &new.creator).await?;
     let user = new.creator;
     let request = match (policy, new.members_max) {
-        (Some(policy), members_max) => {
-            rpc!(GroupRequest::CreateWithPolicy { user, number, members_max, policy }).of(&caller.app, &group)
-        }
+        (Some(policy), members_max) => rpc!(GroupRequest::CreateWithPolicy {
+            user,
+            number,
+            members_max,
+            policy
+        })
+        .of(&caller.app, &group),
         (None, None) => rpc!(GroupRequest::CreateGroup { user, number }).of(&caller.app, &group),
         (None, Some(members_max)) => rpc!(CappedRequest::Create {
             user,
@@ -308,7 +312,12 @@ pub async fn update_group(
 ) -> Result<Json<Group>, ApiError> {
     if let Some(user) = patch.creator {
         let number = member_number(&api, &caller.app, &group, &user).await?;
-        let request = rpc!(FenceRequest::HandOver { user, number, by: None }).of(&caller.app, &group);
+        let request = rpc!(FenceRequest::HandOver {
+            user,
+            number,
+            by: None
+        })
+        .of(&caller.app, &group);
         if !call_fenced(&api, request).await?.done {
             let text = "the group is handed over, but the previous creator still has the rights in some channels; retry";
             return Err(ApiError::new(Code::Unavailable, text));
@@ -462,7 +471,9 @@ pub async fn set_policy(
         policy @ JoinPolicy::Invitation => rpc!(FenceRequest::SetJoinPolicy { policy, by: None }),
         // Every cluster version has this request.
         policy => rpc!(FenceRequest::ChangeAccess {
-            change: AccessChange::SetClosed { closed: policy == JoinPolicy::Locked },
+            change: AccessChange::SetClosed {
+                closed: policy == JoinPolicy::Locked
+            },
             by: None,
         }),
     };

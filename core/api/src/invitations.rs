@@ -6,7 +6,9 @@ use axum::http::HeaderMap;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::invitations::{InvitationInfo, InvitationRequest, InvitationTerms};
 use throng_protocol::ids::{GroupId, UserId, UserNumber};
-use throng_protocol::limits::{INVITATION_CODE_BYTES_MAX, INVITATION_LIFETIME_S_DEFAULT, INVITATION_LIFETIME_S_MAX};
+use throng_protocol::limits::{
+    INVITATION_CODE_BYTES_MAX, INVITATION_LIFETIME_S_DEFAULT, INVITATION_LIFETIME_S_MAX,
+};
 use throng_protocol::rpc;
 
 use crate::Api;
@@ -161,7 +163,9 @@ pub async fn create_invitation(
         uses_max: new.uses_max.unwrap_or(0),
     };
     let by = Actor { by: new.by }.number(&api, &app, &group).await?;
-    let created = api.call(rpc!(InvitationRequest::Create { by, terms }).of(&app, &group)).await?;
+    let created = api
+        .call(rpc!(InvitationRequest::Create { by, terms }).of(&app, &group))
+        .await?;
     Ok(Json(created.into()))
 }
 
@@ -181,7 +185,9 @@ pub async fn list_invitations(
     Parameters(Inviter { by }): Parameters<Inviter>,
 ) -> Result<Json<Invitations>, ApiError> {
     let by = Actor { by }.number(&api, &app, &group).await?;
-    let listed = api.call(rpc!(InvitationRequest::List { by }).of(&app, &group)).await?;
+    let listed = api
+        .call(rpc!(InvitationRequest::List { by }).of(&app, &group))
+        .await?;
     let invitations = listed.into_iter().map(Invitation::from).collect();
     Ok(Json(Invitations { invitations }))
 }
@@ -203,7 +209,9 @@ pub async fn revoke_invitation(
 ) -> Result<Json<RevokeResult>, ApiError> {
     check_code(&code)?;
     let by = Actor { by }.number(&api, &app, &group).await?;
-    let existed = api.call(rpc!(InvitationRequest::Revoke { by, code }).of(&app, &group)).await?;
+    let existed = api
+        .call(rpc!(InvitationRequest::Revoke { by, code }).of(&app, &group))
+        .await?;
     Ok(Json(RevokeResult { existed }))
 }
 
@@ -225,7 +233,9 @@ pub async fn preview_invitation(
     Names((group, code)): Names<(GroupId, String)>,
 ) -> Result<Json<InvitationPreview>, ApiError> {
     check_code(&code)?;
-    let preview = api.call(rpc!(InvitationRequest::Preview { holder: None, code }).of(&app, &group)).await?;
+    let preview = api
+        .call(rpc!(InvitationRequest::Preview { holder: None, code }).of(&app, &group))
+        .await?;
     Ok(Json(InvitationPreview {
         title: preview.title,
         members: preview.members,
@@ -258,7 +268,8 @@ pub async fn accept_invitation(
     if user_number == UserNumber::default() {
         // Checked first, so that a refused request registers no user.
         let code = code.clone();
-        api.call(rpc!(InvitationRequest::Preview { holder: None, code }).of(app, &group)).await?;
+        api.call(rpc!(InvitationRequest::Preview { holder: None, code }).of(app, &group))
+            .await?;
         user_number = number(&api, app, &user).await?;
     }
     let request = rpc!(InvitationRequest::Accept {
@@ -274,5 +285,7 @@ fn check_code(code: &str) -> Result<(), ApiError> {
     if code.len() <= INVITATION_CODE_BYTES_MAX {
         return Ok(());
     }
-    Err(ApiError::invalid(format!("the path: `code`: at most {INVITATION_CODE_BYTES_MAX} bytes are allowed")))
+    Err(ApiError::invalid(format!(
+        "the path: `code`: at most {INVITATION_CODE_BYTES_MAX} bytes are allowed"
+    )))
 }

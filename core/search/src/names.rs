@@ -32,7 +32,10 @@ pub fn display_terms(display_name: &str) -> Vec<String> {
 fn normalize(text: &str) -> String {
     let folded = fold(text);
     let words = folded.split(|character: char| character.is_whitespace() || character.is_control());
-    words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+    words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn cut(text: &str) -> &str {

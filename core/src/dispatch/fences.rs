@@ -13,7 +13,9 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
-use throng_state::command::{Command, JoinChange, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
+use throng_state::command::{
+    Command, JoinChange, ManagementCommand, RemoveMembers, RoleChange, SetRetention,
+};
 use throng_state::{Outgoing, query};
 
 use super::{Context, invitations, list_notifier, outage, upgrade};
@@ -129,7 +131,16 @@ fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
 
 #[expect(clippy::too_many_lines, reason = "a list: an arm for each request")]
 fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) -> ManagementCommand {
-    let joins = |change| invitations::command(GroupRef { app: &app, group: &group }, proposed_ms, change);
+    let joins = |change| {
+        invitations::command(
+            GroupRef {
+                app: &app,
+                group: &group,
+            },
+            proposed_ms,
+            change,
+        )
+    };
     match request {
         FenceRequest::Kick {
             user,

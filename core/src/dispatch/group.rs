@@ -5,7 +5,9 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef};
 use throng_state::command::SetDelivery;
 
 use super::Context;
-use super::{access, bans, capped, delivery, invitations, management, members, memberships, mentions, online};
+use super::{
+    access, bans, capped, delivery, invitations, management, members, memberships, mentions, online,
+};
 
 pub(super) async fn execute(
     ctx: &Context,
@@ -22,9 +24,12 @@ pub(super) async fn execute(
         GroupRequest::CreateGroup { user, number } => {
             management::create_group(ctx, peer, scope, (user, number), None, None).await
         }
-        GroupRequest::CreateWithPolicy { user, number, members_max, policy } => {
-            management::create_group(ctx, peer, scope, (user, number), members_max, Some(policy)).await
-        }
+        GroupRequest::CreateWithPolicy {
+            user,
+            number,
+            members_max,
+            policy,
+        } => management::create_group(ctx, peer, scope, (user, number), members_max, Some(policy)).await,
         GroupRequest::Invitations(request) => invitations::execute(ctx, scope, *request).await,
         GroupRequest::CreateChannel {
             channel,

@@ -1,8 +1,8 @@
 //! Requests about a group's invitations.
 
+use throng_protocol::cluster::ReplyResult;
 use throng_protocol::cluster::invitations::{InvitationReply, InvitationRequest};
 use throng_protocol::cluster::spec::Feature;
-use throng_protocol::cluster::ReplyResult;
 use throng_protocol::ids::GroupRef;
 use throng_state::command::{Command, JoinChange, JoinCommand, ManagementCommand};
 use throng_state::query;
@@ -26,11 +26,15 @@ pub(super) async fn execute(ctx: &Context, group: GroupRef<'_>, request: Invitat
         }
         InvitationRequest::Revoke { by, code } => extract(commit(JoinChange::Revoke { code, by }).await?)?,
         InvitationRequest::List { by } => {
-            let listed = replica.read(|view| query::invitations(view, group, by, now_ms)).await?;
+            let listed = replica
+                .read(|view| query::invitations(view, group, by, now_ms))
+                .await?;
             InvitationReply::List(listed.map_err(denied)?)
         }
         InvitationRequest::Preview { holder, code } => {
-            let preview = replica.read(|view| query::preview_invitation(view, group, &code, holder, now_ms)).await?;
+            let preview = replica
+                .read(|view| query::preview_invitation(view, group, &code, holder, now_ms))
+                .await?;
             InvitationReply::Preview(preview.map_err(denied)?)
         }
         InvitationRequest::Policy { by } => {
@@ -45,7 +49,11 @@ pub(super) async fn execute(ctx: &Context, group: GroupRef<'_>, request: Invitat
     Ok(reply.into())
 }
 
-pub(super) fn command(GroupRef { app, group }: GroupRef<'_>, proposed_ms: u64, change: JoinChange) -> ManagementCommand {
+pub(super) fn command(
+    GroupRef { app, group }: GroupRef<'_>,
+    proposed_ms: u64,
+    change: JoinChange,
+) -> ManagementCommand {
     ManagementCommand::Joins(Box::new(JoinCommand {
         app: app.clone(),
         group: group.clone(),

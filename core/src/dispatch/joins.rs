@@ -49,7 +49,9 @@ pub(super) async fn admit_join<'a>(
         let now_ms = ctx.cluster.now_ms();
         let is_refused = replica
             .read(|view| match code {
-                Some(code) => Ok(query::preview_invitation(view, scope, code, Some(user.0), now_ms)?.is_err()),
+                Some(code) => {
+                    Ok(query::preview_invitation(view, scope, code, Some(user.0), now_ms)?.is_err())
+                }
                 None => Ok(query::ban_in_effect(view, scope, user.0, now_ms)?.is_some()),
             })
             .await?;

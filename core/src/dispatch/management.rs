@@ -12,7 +12,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::TARGETS_MAX;
-use throng_protocol::placement::{META_SHARD, Plane};
+use throng_protocol::placement::Plane;
 use throng_state::command::{CappedChange, CappedCommand, Command, JoinChange, ManagementCommand};
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, MemberStatus};
@@ -60,7 +60,9 @@ pub(super) async fn create_group(
             upgrade::require(ctx, &replica, Feature::INVITATIONS)?;
             chosen
         }
-        None => is_private_by_default(ctx, &replica, scope.app).await?.then_some(JoinPolicy::Invitation),
+        None => is_private_by_default(ctx, &replica, scope.app)
+            .await?
+            .then_some(JoinPolicy::Invitation),
     };
     let is_blocked = matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, scope, scope.group.as_str());
     let ticket = match peer {
@@ -72,14 +74,29 @@ pub(super) async fn create_group(
     let command = match (policy, members_max) {
         (Some(policy), _) => {
             let is_default = chosen.is_none();
-            let change = JoinChange::CreateGroup { user, number, members_max, policy, is_default };
+            let change = JoinChange::CreateGroup {
+                user,
+                number,
+                members_max,
+                policy,
+                is_default,
+            };
             invitations::command(scope, ctx.cluster.now_ms(), change)
         }
         (None, Some(members_max)) => {
-            let change = CappedChange::Create { user, number, members_max };
+            let change = CappedChange::Create {
+                user,
+                number,
+                members_max,
+            };
             ManagementCommand::Capped(CappedCommand { app, group, change })
         }
-        (None, None) => ManagementCommand::CreateGroup { app, group, user, number },
+        (None, None) => ManagementCommand::CreateGroup {
+            app,
+            group,
+            user,
+            number,
+        },
     };
     let applied = names::propose(ctx, peer, &replica, Command::Management(command), is_blocked).await;
     joins::settle(ticket, &applied);
@@ -88,16 +105,13 @@ pub(super) async fn create_group(
     Ok(Reply::Done)
 }
 
-/// The app's setting `private_groups`. Groups can be created while the meta shard has no leader, so this node's replica answers then.
+/// The app's setting `private_groups`. A stale copy could leave a group open, so it comes from the meta shard's leader.
 async fn is_private_by_default(ctx: &Context, replica: &Replica, app: &AppId) -> Result<bool, Refusal> {
     replica.require_leader()?;
     if !replica.level()?.max(ctx.cluster.level()).stores_invitations() {
         return Ok(false);
     }
-    let settings = match ctx.cluster.leader_of(META_SHARD) {
-        Some(_) => profiles::settings(ctx, app).await?,
-        None => ctx.cluster.replica(META_SHARD)?.read(|view| query::app_settings(view, app)).await?,
-    };
+    let settings = profiles::settings(ctx, app).await?;
     if settings.private_groups {
         upgrade::require(ctx, replica, Feature::INVITATIONS)?;
     }

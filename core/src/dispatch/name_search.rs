@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use throng_protocol::cluster::names::{NameMatch, NameMatches, NameQuery, NamesReply, NamesRequest, TermPosition};
+use throng_protocol::cluster::names::{
+    NameMatch, NameMatches, NameQuery, NamesReply, NamesRequest, TermPosition,
+};
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Refusal, ReplyResult, Rpc};
 use throng_protocol::code::Code;
@@ -31,23 +33,48 @@ type Candidate = (TermPosition, UserId);
 
 pub(super) async fn execute(ctx: &Context, request: NamesRequest) -> ReplyResult {
     let reply = match request {
-        NamesRequest::Members { app, group, by, channel, query } => {
+        NamesRequest::Members {
+            app,
+            group,
+            by,
+            channel,
+            query,
+        } => {
             let replica = ctx.cluster.group_replica(&app, &group)?;
             replica.linearize().await?;
             upgrade::require(ctx, &replica, Feature::NAME_SEARCH)?;
-            let group = GroupRef { app: &app, group: &group };
-            let scope = replica.read(|view| Scope::authorize(view, group, by, channel.as_ref())).await??;
-            NamesReply::Matches(Search::new(ctx, &app, &query, Some((&replica, &scope)))?.run().await?)
+            let group = GroupRef {
+                app: &app,
+                group: &group,
+            };
+            let scope = replica
+                .read(|view| Scope::authorize(view, group, by, channel.as_ref()))
+                .await??;
+            NamesReply::Matches(
+                Search::new(ctx, &app, &query, Some((&replica, &scope)))?
+                    .run()
+                    .await?,
+            )
         }
         NamesRequest::Users { app, query } => {
             Feature::NAME_SEARCH.check(ctx.cluster.level())?;
             NamesReply::Matches(Search::new(ctx, &app, &query, None)?.run().await?)
         }
-        NamesRequest::Terms { shard, app, prefix, after, limit } => {
+        NamesRequest::Terms {
+            shard,
+            app,
+            prefix,
+            after,
+            limit,
+        } => {
             let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
             replica.check_lease().await?;
             let limit = NAME_SEARCH_STEP_RECORDS.min(limit as usize);
-            NamesReply::Terms(replica.read(|view| stored::terms(view, &app, &prefix, after.as_ref(), limit)).await?)
+            NamesReply::Terms(
+                replica
+                    .read(|view| stored::terms(view, &app, &prefix, after.as_ref(), limit))
+                    .await?,
+            )
         }
         NamesRequest::DisplayNames { shard, users } => {
             let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
@@ -80,18 +107,30 @@ impl<'a> Search<'a> {
     ) -> Result<Self, Refusal> {
         let prefix = names::term(&query.prefix);
         if prefix.is_empty() || query.prefix.len() > DISPLAY_NAME_BYTES_MAX {
-            let text = format!("prefix: expected a visible character, and at most {DISPLAY_NAME_BYTES_MAX} bytes");
+            let text =
+                format!("prefix: expected a visible character, and at most {DISPLAY_NAME_BYTES_MAX} bytes");
             return Err(refused(Code::InvalidField, text));
         }
         let limit = match query.limit as usize {
             0 => NAME_MATCHES_DEFAULT,
             limit => limit.min(MEMBERS_MAX),
         };
-        Ok(Self { ctx, app, group, prefix, limit, found: Vec::new(), failed: BTreeSet::new() })
+        Ok(Self {
+            ctx,
+            app,
+            group,
+            prefix,
+            limit,
+            found: Vec::new(),
+            failed: BTreeSet::new(),
+        })
     }
 
     async fn run(mut self) -> Result<NameMatches, Refusal> {
-        let is_exact = match self.group.filter(|(_, scope)| scope.members <= NAME_SEARCH_MEMBERS_MAX) {
+        let is_exact = match self
+            .group
+            .filter(|(_, scope)| scope.members <= NAME_SEARCH_MEMBERS_MAX)
+        {
             Some((replica, scope)) => {
                 if scope.members <= NAME_SEARCH_SMALL_GROUP || !self.walk_index(scope.members).await? {
                     self.scan_members(replica, scope).await?;
@@ -100,27 +139,45 @@ impl<'a> Search<'a> {
             }
             None => self.walk_index(NAME_SEARCH_CANDIDATES_MAX).await?,
         };
-        let is_incomplete = !is_exact || !self.failed.is_empty() || self.found.len() > self.limit;
-        let page = self.found.drain(..).take(self.limit).map(|((_, number), user)| (user, number)).collect();
+        let has_more = self.found.len() > self.limit;
+        let page = self
+            .found
+            .drain(..)
+            .take(self.limit)
+            .map(|((_, number), user)| (user, number))
+            .collect();
         let mut matches = self.with_display_names(page).await?;
         if let Some((replica, scope)) = self.group {
             for found in &mut matches {
                 found.roles = replica.read(|view| scope.roles(view, found.number)).await?;
             }
         }
-        Ok(NameMatches { matches, is_incomplete })
+        let is_incomplete = has_more || !is_exact || !self.failed.is_empty();
+        Ok(NameMatches {
+            matches,
+            is_incomplete,
+        })
     }
 
     /// Merges the indexes of all directory shards. Returns whether that has found the first matches for certain, within `budget` entries.
     async fn walk_index(&mut self, budget: u64) -> Result<bool, Refusal> {
         let mut budget = usize::try_from(budget).unwrap_or(usize::MAX);
-        let shards = self.ctx.cluster.state()?.map.shard_ids(Plane::Management).collect::<Vec<_>>();
-        let mut cursors: Vec<(ShardId, Option<TermPosition>)> = shards.iter().map(|shard| (*shard, None)).collect();
+        let shards = self
+            .ctx
+            .cluster
+            .state()?
+            .map
+            .shard_ids(Plane::Management)
+            .collect::<Vec<_>>();
+        let mut cursors: Vec<(ShardId, Option<TermPosition>)> =
+            shards.iter().map(|shard| (*shard, None)).collect();
         // Twice a shard's share of the page is usually enough if most candidates are members.
         let mut step = (2 * (self.limit + 1)).div_ceil(shards.len().max(2));
         let mut is_indexed = true;
         while !cursors.is_empty() && budget > 0 {
-            step = step.min(NAME_SEARCH_STEP_RECORDS).min(budget.div_ceil(cursors.len()));
+            step = step
+                .min(NAME_SEARCH_STEP_RECORDS)
+                .min(budget.div_ceil(cursors.len()));
             budget = budget.saturating_sub(step * cursors.len());
             let requests = cursors.drain(..).map(|(shard, after)| {
                 let request = rpc!(NamesRequest::Terms {
@@ -150,13 +207,18 @@ impl<'a> Search<'a> {
     async fn scan_members(&mut self, replica: &Replica, scope: &Scope<'_>) -> Result<(), Refusal> {
         let mut after = UserNumber(0);
         loop {
-            let page = replica.read(|view| scope.page(view, after, NAME_SEARCH_STEP_RECORDS)).await?;
+            let page = replica
+                .read(|view| scope.page(view, after, NAME_SEARCH_STEP_RECORDS))
+                .await?;
             let next = page.get(NAME_SEARCH_STEP_RECORDS - 1).map(|(_, number)| *number);
             let mut candidates = Vec::new();
             for member in self.with_display_names(page).await? {
                 let mut terms = names::display_terms(&member.display_name);
                 terms.push(names::term(member.user.as_str()));
-                let first = terms.into_iter().filter(|term| term.starts_with(&self.prefix)).min();
+                let first = terms
+                    .into_iter()
+                    .filter(|term| term.starts_with(&self.prefix))
+                    .min();
                 candidates.extend(first.map(|term| ((term, member.number), member.user)));
             }
             self.add(candidates).await?;
@@ -172,7 +234,12 @@ impl<'a> Search<'a> {
         }
         if let Some((replica, scope)) = self.group {
             let is_member: Vec<bool> = replica
-                .read(|view| candidates.iter().map(|((_, number), _)| scope.contains(view, *number)).collect())
+                .read(|view| {
+                    candidates
+                        .iter()
+                        .map(|((_, number), _)| scope.contains(view, *number))
+                        .collect()
+                })
                 .await?;
             let mut is_member = is_member.into_iter();
             candidates.retain(|_| is_member.next() == Some(true));
@@ -187,10 +254,16 @@ impl<'a> Search<'a> {
     }
 
     /// Reads the display names of users, and leaves out erased ones. Those of a shard that fails get an empty one.
-    async fn with_display_names(&mut self, users: Vec<(UserId, UserNumber)>) -> Result<Vec<NameMatch>, Refusal> {
+    async fn with_display_names(
+        &mut self,
+        users: Vec<(UserId, UserNumber)>,
+    ) -> Result<Vec<NameMatch>, Refusal> {
         let mut by_shard: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
         for (index, (user, _)) in users.iter().enumerate() {
-            let shard = self.ctx.cluster.shard_of(PlacementKey::Directory(self.app, user))?;
+            let shard = self
+                .ctx
+                .cluster
+                .shard_of(PlacementKey::Directory(self.app, user))?;
             by_shard.entry(shard).or_default().push(index);
         }
         let requests = by_shard.iter().map(|(&shard, indexes)| {
@@ -204,9 +277,17 @@ impl<'a> Search<'a> {
                 display_names[*index] = display_name;
             }
         }
-        let matches = users.into_iter().zip(display_names).filter_map(|((user, number), display_name)| {
-            Some(NameMatch { user, number, display_name: display_name?, roles: Vec::new() })
-        });
+        let matches = users
+            .into_iter()
+            .zip(display_names)
+            .filter_map(|((user, number), display_name)| {
+                Some(NameMatch {
+                    user,
+                    number,
+                    display_name: display_name?,
+                    roles: Vec::new(),
+                })
+            });
         Ok(matches.collect())
     }
 

@@ -42,7 +42,10 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
     }
     // Only this command carries terms.
     let numbers = users(ctx, app, vec![user]).await?;
-    numbers.first().copied().ok_or_else(|| refused(Code::Internal, "a reply lacks user numbers"))
+    numbers
+        .first()
+        .copied()
+        .ok_or_else(|| refused(Code::Internal, "a reply lacks user numbers"))
 }
 
 /// A page of a shard's users, or a step in the search for one number.

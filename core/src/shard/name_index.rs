@@ -30,5 +30,7 @@ pub(super) fn next_step(view: &dyn View) -> Result<Option<Command>, ApplyError> 
     for named in &mut step.users {
         named.terms = terms(&named.user, &named.display_name);
     }
-    Ok(Some(Command::Management(ManagementCommand::IndexNames(Box::new(step)))))
+    Ok(Some(Command::Management(ManagementCommand::IndexNames(
+        Box::new(step),
+    ))))
 }

@@ -98,7 +98,9 @@ fn capture(
     effects: &[Effect],
 ) -> Result<CapturedEvents, ApplyError> {
     Ok(match (cause, plane) {
-        (Cause::Management(ManagementCommand::SetProfile(set)), _) if cx.level.indexes_names() && !effects.is_empty() => {
+        (Cause::Management(ManagementCommand::SetProfile(set)), _)
+            if cx.level.indexes_names() && !effects.is_empty() =>
+        {
             let (user, number) = (set.user.clone(), set.number);
             vec![(Stream::of(&set.app), EventReference::Profile { user, number })]
         }

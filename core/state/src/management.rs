@@ -66,7 +66,9 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
 fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),
-        Command::RegisterUsers { app, users, terms } => directory::register_users(view, app, users, terms, effects),
+        Command::RegisterUsers { app, users, terms } => {
+            directory::register_users(view, app, users, terms, effects)
+        }
         Command::AddNumberRange { start, end } => directory::add_number_range(view, *start, *end, effects),
         Command::CreateGroup {
             app,

@@ -6,8 +6,9 @@ use throng_protocol::cluster::{FenceRequest, GroupRequest, Rpc};
 use throng_protocol::ids::GroupId;
 use throng_protocol::limits::INVITATION_LIFETIME_S_DEFAULT;
 use throng_protocol::message::{
-    self, AcceptInvitation, CreateGroupWithPolicy, CreateInvitation, HandOver, Invitation, InvitationPreview, Invitations,
-    Message, PreviewInvitation, ReadInvitations, ReadJoinPolicy, RequestId, RevokeInvitation, SetJoinPolicy,
+    self, AcceptInvitation, CreateGroupWithPolicy, CreateInvitation, HandOver, Invitation, InvitationPreview,
+    Invitations, Message, PreviewInvitation, ReadInvitations, ReadJoinPolicy, RequestId, RevokeInvitation,
+    SetJoinPolicy,
 };
 use throng_protocol::rpc;
 
@@ -48,13 +49,17 @@ impl Requests {
             by: Some(identity.number),
         })
         .of(&identity.app, &set.group);
-        self.call_group(&set.group, &request, Deadline::fence()).await.map_err(requiring)?;
+        self.call_group(&set.group, &request, Deadline::fence())
+            .await
+            .map_err(requiring)?;
         Ok(done(set.request))
     }
 
     async fn read_join_policy(&self, read: ReadJoinPolicy) -> Result<Response, Rejection> {
         let by = self.member.identity.number;
-        let (policy, is_creator) = self.call_invitations(&read.group, rpc!(InvitationRequest::Policy { by })).await?;
+        let (policy, is_creator) = self
+            .call_invitations(&read.group, rpc!(InvitationRequest::Policy { by }))
+            .await?;
         Ok(Message::from(message::JoinPolicy {
             request: read.request,
             closed: policy != JoinPolicy::Open,
@@ -70,7 +75,9 @@ impl Requests {
         let number = self.target(&group, &user, deadline).await?;
         let by = Some(identity.number);
         let command = rpc!(FenceRequest::HandOver { user, number, by }).of(&identity.app, &group);
-        self.fence(request, &group, identity.number, &command, deadline).await.map_err(requiring)
+        self.fence(request, &group, identity.number, &command, deadline)
+            .await
+            .map_err(requiring)
     }
 
     async fn create_invitation(&self, create: CreateInvitation) -> Result<Response, Rejection> {
@@ -83,25 +90,32 @@ impl Requests {
             uses_max: create.uses_max,
         };
         let by = Some(self.member.identity.number);
-        let created = self.call_invitations(&create.group, rpc!(InvitationRequest::Create { by, terms })).await?;
+        let created = self
+            .call_invitations(&create.group, rpc!(InvitationRequest::Create { by, terms }))
+            .await?;
         Ok(self.invitations(create.request, vec![created]))
     }
 
     async fn read_invitations(&self, read: ReadInvitations) -> Result<Response, Rejection> {
         let by = Some(self.member.identity.number);
-        let listed = self.call_invitations(&read.group, rpc!(InvitationRequest::List { by })).await?;
+        let listed = self
+            .call_invitations(&read.group, rpc!(InvitationRequest::List { by }))
+            .await?;
         Ok(self.invitations(read.request, listed))
     }
 
     async fn revoke_invitation(&self, revoke: RevokeInvitation) -> Result<Response, Rejection> {
         let (by, code) = (Some(self.member.identity.number), revoke.code);
-        self.call_invitations(&revoke.group, rpc!(InvitationRequest::Revoke { by, code })).await?;
+        self.call_invitations(&revoke.group, rpc!(InvitationRequest::Revoke { by, code }))
+            .await?;
         Ok(done(revoke.request))
     }
 
     async fn preview_invitation(&self, read: PreviewInvitation) -> Result<Response, Rejection> {
         let (holder, code) = (Some(self.member.identity.number), read.code);
-        let preview = self.call_invitations(&read.group, rpc!(InvitationRequest::Preview { holder, code })).await?;
+        let preview = self
+            .call_invitations(&read.group, rpc!(InvitationRequest::Preview { holder, code }))
+            .await?;
         Ok(Message::from(InvitationPreview {
             request: read.request,
             title: preview.title,
@@ -114,9 +128,13 @@ impl Requests {
     async fn accept_invitation(&self, accept: AcceptInvitation) -> Result<Response, Rejection> {
         let AcceptInvitation { request, group, code } = accept;
         let Identity { app, user, number } = self.member.identity.clone();
-        let joined = self.call_invitations(&group, rpc!(InvitationRequest::Accept { user, number, code })).await;
+        let joined = self
+            .call_invitations(&group, rpc!(InvitationRequest::Accept { user, number, code }))
+            .await;
         // A cached grant may belong to an earlier membership.
-        self.context.directory.mark_grant_for_renewal(&app, &group, number);
+        self.context
+            .directory
+            .mark_grant_for_renewal(&app, &group, number);
         joined.map(|()| done(request))
     }
 
@@ -132,15 +150,25 @@ impl Requests {
         Message::from(Invitations { request, invitations }).into()
     }
 
-    async fn call_invitations<T>(&self, group: &GroupId, request: Rpc<T, GroupRequest>) -> Result<T, Rejection> {
+    async fn call_invitations<T>(
+        &self,
+        group: &GroupId,
+        request: Rpc<T, GroupRequest>,
+    ) -> Result<T, Rejection> {
         let request = request.of(&self.member.identity.app, group);
-        self.call_group(group, &request, Deadline::start()).await.map_err(requiring)
+        self.call_group(group, &request, Deadline::start())
+            .await
+            .map_err(requiring)
     }
 }
 
 /// Only the app can lock a group.
 fn policy(is_closed: bool) -> JoinPolicy {
-    if is_closed { JoinPolicy::Invitation } else { JoinPolicy::Open }
+    if is_closed {
+        JoinPolicy::Invitation
+    } else {
+        JoinPolicy::Open
+    }
 }
 
 fn requiring(error: Rejection) -> Rejection {

@@ -5,7 +5,9 @@ use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{GroupRequest, MEMBERS_UNSUPPORTED, MemberQuery};
 use throng_protocol::code::Code;
 use throng_protocol::ids::GroupId;
-use throng_protocol::message::{FindMembers, Member, MemberMatch, MemberMatches, Members, Message, ReadMembers, RequestId, SearchMembers};
+use throng_protocol::message::{
+    FindMembers, Member, MemberMatch, MemberMatches, Members, Message, ReadMembers, RequestId, SearchMembers,
+};
 use throng_protocol::rpc;
 
 use super::{Requests, Response, handlers};
@@ -45,12 +47,19 @@ impl Requests {
             group: search.group.clone(),
             by: Some(identity.number),
             channel: search.channel,
-            query: NameQuery { prefix: search.prefix, limit: search.limit },
+            query: NameQuery {
+                prefix: search.prefix,
+                limit: search.limit
+            },
         });
         let result = self.call_group(&search.group, &request, Deadline::start()).await;
         let result = result.map_err(|error| error.requiring(Feature::NAME_SEARCH))?;
         let members = result.matches.into_iter().map(|found| MemberMatch {
-            member: Member { user: found.user, number: found.number, roles: found.roles },
+            member: Member {
+                user: found.user,
+                number: found.number,
+                roles: found.roles,
+            },
             display_name: found.display_name,
         });
         Ok(Message::from(MemberMatches {

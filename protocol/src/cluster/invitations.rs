@@ -90,7 +90,10 @@ pub enum InvitationReply {
         existed: bool,
     },
     Preview(GroupPreview),
-    Policy { policy: JoinPolicy, is_creator: bool },
+    Policy {
+        policy: JoinPolicy,
+        is_creator: bool,
+    },
 }
 
 impl From<InvitationReply> for Reply {

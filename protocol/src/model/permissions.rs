@@ -56,7 +56,9 @@ impl Permissions {
 
     /// Each permission with its name in the Server API.
     pub fn named() -> impl Iterator<Item = (&'static str, Self)> {
-        Self::NAMES.into_iter().chain([("react", Self::REACT), ("invite", Self::INVITE)])
+        Self::NAMES
+            .into_iter()
+            .chain([("react", Self::REACT), ("invite", Self::INVITE)])
     }
 
     /// The names of the permissions in this set. [`ALL`](Self::ALL) omits `react`, which `expand` implies.

@@ -301,7 +301,11 @@ impl EventData {
                 }
                 .with_actor(actor),
             ),
-            EventSubject::Profile { user, number, profile } => Self::Profile(ProfileEventData {
+            EventSubject::Profile {
+                user,
+                number,
+                profile,
+            } => Self::Profile(ProfileEventData {
                 user: user.to_string(),
                 user_number: number.0,
                 display_name: profile.display_name,

@@ -139,7 +139,9 @@ impl<'a> Naming<'a> {
                 Some(user),
                 vec![("group", Some(group.as_str()))],
             ),
-            ManagementCommand::Joins(joins) if let JoinChange::CreateGroup { user, number, .. } = &joins.change => {
+            ManagementCommand::Joins(joins)
+                if let JoinChange::CreateGroup { user, number, .. } = &joins.change =>
+            {
                 let texts = vec![("group", Some(joins.group.as_str()))];
                 (&joins.app, Some(&joins.group), None, *number, Some(user), texts)
             }

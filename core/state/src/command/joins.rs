@@ -73,11 +73,11 @@ impl JoinCommand {
     /// The acting member, if a mute forbids the command.
     pub(super) fn author(&self) -> Option<UserNumber> {
         match self.change {
-            JoinChange::SetPolicy { by, .. } | JoinChange::Invite { by, .. } => by,
-            JoinChange::CreateGroup { .. }
-            | JoinChange::HandOver { .. }
-            | JoinChange::Revoke { .. }
-            | JoinChange::Accept { .. } => None,
+            // After a hand-over, the new creator could lift the app's mute of the previous one.
+            JoinChange::SetPolicy { by, .. }
+            | JoinChange::Invite { by, .. }
+            | JoinChange::HandOver { by, .. } => by,
+            JoinChange::CreateGroup { .. } | JoinChange::Revoke { .. } | JoinChange::Accept { .. } => None,
         }
     }
 }

@@ -126,7 +126,10 @@ pub(crate) fn all_users_after(key: &[u8]) -> Range {
 /// The users whose name has a prefix, from a name on.
 pub(crate) fn users_with_prefix(app: &AppId, prefix: &str, from: &str) -> Range {
     let (_, to) = prefixed(&key!(USER, app, prefix.as_bytes()));
-    (Bytes::copy_from_slice(&key!(USER, app, from.max(prefix).as_bytes())), to)
+    (
+        Bytes::copy_from_slice(&key!(USER, app, from.max(prefix).as_bytes())),
+        to,
+    )
 }
 
 /// The index entries whose term has a prefix, after a position.

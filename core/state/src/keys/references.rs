@@ -216,7 +216,9 @@ pub(super) fn event(key: &[u8], value: &[u8], refs: &mut References) -> Read {
             | EventReference::Reaction(ReactionReference { by, .. })
             | EventReference::Pin(PinReference { by, .. }) => Vec::from_iter(by),
             EventReference::Members { members, .. } => members,
-            EventReference::Suspension { user, number, .. } | EventReference::Profile { user, number } => vec![(user, number)],
+            EventReference::Suspension { user, number, .. } | EventReference::Profile { user, number } => {
+                vec![(user, number)]
+            }
             _ => continue,
         };
         for (user, number) in users {

@@ -274,8 +274,7 @@ struct ChannelRecords {
 
 impl AccessContext<'_> {
     pub(super) fn change(&self, change: &AccessChange, effects: &mut Effects) -> Outcome {
-        if let AccessChange::SetList { .. } | AccessChange::DeleteChannel { .. } = change
-        {
+        if let AccessChange::SetList { .. } | AccessChange::DeleteChannel { .. } = change {
             direct::refuse_change(self.group_record()?.kind, "channel and access")?;
         }
         match change {
@@ -305,7 +304,11 @@ impl AccessContext<'_> {
             AccessChange::DeleteChannel { channel, number } => self.delete_channel(channel, *number, effects),
             AccessChange::SetDefault { channel } => self.set_default(channel.as_ref(), effects),
             AccessChange::SetClosed { closed } => {
-                let policy = if *closed { JoinPolicy::Locked } else { JoinPolicy::Open };
+                let policy = if *closed {
+                    JoinPolicy::Locked
+                } else {
+                    JoinPolicy::Open
+                };
                 joins::set_policy(self.view, self.group_ref(), policy, None, effects)
             }
             AccessChange::DeleteGroup { since } => {

@@ -51,7 +51,12 @@ pub(crate) fn of_command(
         }
         ManagementCommand::Joins(joins) if let JoinChange::Accept { code, .. } = &joins.change => {
             let (app, group) = (&joins.app, &joins.group);
-            (app, group, invitation::inviter(view, GroupRef { app, group }, code)?, &Note::default())
+            (
+                app,
+                group,
+                invitation::inviter(view, GroupRef { app, group }, code)?,
+                &Note::default(),
+            )
         }
         _ => return Ok(None),
     };

@@ -51,8 +51,13 @@ pub(super) fn create(
     require_index(view)?;
     let kind = kind_of(Some(members_max))?;
     let mut batch = Batch::new(view, effects);
-    let reply = batch.run(|view, effects| group::create_group(view, group_ref, user, number, kind, effects))?;
-    if let Reply::Group { version, created: true } = reply {
+    let reply =
+        batch.run(|view, effects| group::create_group(view, group_ref, user, number, kind, effects))?;
+    if let Reply::Group {
+        version,
+        created: true,
+    } = reply
+    {
         batch.run(|view, effects| send_roster(view, group_ref, version, effects))?;
     }
     Ok(reply)

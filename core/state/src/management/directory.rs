@@ -20,7 +20,10 @@ use crate::view::View;
 /// Assigns the next free number to a user, or returns the existing one.
 pub(super) fn register_user(view: &dyn View, app: &AppId, user: &UserId, effects: &mut Effects) -> Outcome {
     let numbers = register(view, app, std::slice::from_ref(user), &[], effects)?;
-    Ok(numbers.first().copied().map_or(Reply::NumbersExhausted, Reply::User))
+    Ok(numbers
+        .first()
+        .copied()
+        .map_or(Reply::NumbersExhausted, Reply::User))
 }
 
 /// Registers all users, or none.

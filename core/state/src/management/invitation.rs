@@ -21,7 +21,9 @@ use crate::effect::Effects;
 use crate::error::ApplyError;
 use crate::incarnation::Incarnation;
 use crate::outcome::{EarlyExit, Outcome, Verdict, verdict};
-use crate::record::{GroupRecord, InvitationRecord, LedgerRecord, MemberRecord, key_part, read, scan_records};
+use crate::record::{
+    GroupRecord, InvitationRecord, LedgerRecord, MemberRecord, key_part, read, scan_records,
+};
 use crate::reply::Reply;
 use crate::tombstone::is_erased;
 use crate::view::View;
@@ -128,7 +130,10 @@ pub(super) fn create(
         total += 1;
         own += usize::from(Some(existing.inviter) == actor);
     }
-    for (count, max, owner) in [(own, MEMBER_INVITATIONS_MAX, "member"), (total, INVITATIONS_MAX, "group")] {
+    for (count, max, owner) in [
+        (own, MEMBER_INVITATIONS_MAX, "member"),
+        (total, INVITATIONS_MAX, "group"),
+    ] {
         if count >= max {
             let text = format!("a {owner} has at most {max} valid invitations; revoke some first");
             return Err(EarlyExit::refused(Code::GroupLimit, text));
@@ -144,7 +149,12 @@ pub(super) fn create(
     };
     effects.put(&key, &invitation);
     let info = if_valid(view, group, &key, &invitation, now_ms)?;
-    let unusable = || EarlyExit::refused(Code::Unavailable, "the inviter is being erased, or the group recovered");
+    let unusable = || {
+        EarlyExit::refused(
+            Code::Unavailable,
+            "the inviter is being erased, or the group recovered",
+        )
+    };
     info.map(created).ok_or_else(unusable)
 }
 
@@ -183,7 +193,10 @@ pub(super) fn accept(
     if let Some(GroupRecord { version, .. }) = read(view, &keys::group(group.app, group.group))?
         && is_member(view, group, number)?
     {
-        return Ok(Reply::Membership { version, changed: false });
+        return Ok(Reply::Membership {
+            version,
+            changed: false,
+        });
     }
     let (record, mut invitation) = admit(view, group, code, Some(number), now_ms)?;
     invitation.uses = invitation.uses.saturating_add(1);
@@ -196,7 +209,11 @@ pub(super) fn accept(
 }
 
 /// The member who has created an invitation; `None` for the app, and for an unknown code.
-pub(super) fn inviter(view: &dyn View, group: GroupRef<'_>, code: &str) -> Result<Option<UserNumber>, ApplyError> {
+pub(super) fn inviter(
+    view: &dyn View,
+    group: GroupRef<'_>,
+    code: &str,
+) -> Result<Option<UserNumber>, ApplyError> {
     let inviter = find(view, group, code)?.map(|record| record.inviter);
     Ok(inviter.filter(|inviter| *inviter != APP))
 }
@@ -233,12 +250,17 @@ pub(super) fn end_unauthorized(
 
 /// The refusal in a group that the app has closed.
 pub(super) fn locked(group: &GroupId) -> EarlyExit {
-    let text = format!("only the app's back end may add members to {group}, unless it allows `invitations` in the group's policy");
+    let text = format!(
+        "only the app's back end may add members to {group}, unless it allows `invitations` in the group's policy"
+    );
     EarlyExit::refused(Code::Forbidden, text)
 }
 
 fn lacks_permission(group: &GroupId) -> EarlyExit {
-    EarlyExit::refused(Code::Forbidden, format!("this requires the permission `invite` in {group}"))
+    EarlyExit::refused(
+        Code::Forbidden,
+        format!("this requires the permission `invite` in {group}"),
+    )
 }
 
 /// Checks a code, and that it may admit the `newcomer`. Every invalid code gets one refusal, whether or not the group exists.
@@ -257,7 +279,8 @@ fn admit(
         ban::refuse_banned(view, group, number, now_ms)?;
         let ledger = read::<LedgerRecord>(view, &keys::ledger(group.app, group.group, number))?;
         if ledger.is_some_and(|ledger| ledger.kicked > invitation.version) {
-            let text = "the user was removed from the group after this invitation was created; ask for a new one";
+            let text =
+                "the user was removed from the group after this invitation was created; ask for a new one";
             return Err(EarlyExit::refused(Code::Forbidden, text));
         }
     }
@@ -274,12 +297,16 @@ fn if_valid(
 ) -> Result<Option<InvitationInfo>, ApplyError> {
     // The recovered data may lack its revocation, its uses, and kicks.
     let recovered = resync::progress(view)?.tick;
-    if now_ms >= record.expires_ms() || (recovered != 0 && record.version < Incarnation::at(recovered).first_counter()) {
+    if now_ms >= record.expires_ms()
+        || (recovered != 0 && record.version < Incarnation::at(recovered).first_counter())
+    {
         return Ok(None);
     }
     let inviter = match read::<MemberRecord>(view, &keys::member(group.app, group.group, record.inviter))? {
         None if record.inviter == APP => None,
-        Some(member) if member.since <= record.version && !is_erased(view, record.inviter)? => Some(member.name),
+        Some(member) if member.since <= record.version && !is_erased(view, record.inviter)? => {
+            Some(member.name)
+        }
         _ => return Ok(None),
     };
     Ok(Some(InvitationInfo {
@@ -294,7 +321,11 @@ fn if_valid(
 
 /// The only inviter whose invitations `actor` may see; `None` for all. Otherwise a member could keep the codes of others, which outlive
 /// that member's own right.
-fn visible_inviter(view: &dyn View, group: GroupRef<'_>, actor: Option<UserNumber>) -> Outcome<Option<UserNumber>> {
+fn visible_inviter(
+    view: &dyn View,
+    group: GroupRef<'_>,
+    actor: Option<UserNumber>,
+) -> Outcome<Option<UserNumber>> {
     let record = group::record(view, group)?;
     let Some(number) = actor else { return Ok(None) };
     match role::member_permissions(view, group, &record, number)? {

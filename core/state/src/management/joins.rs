@@ -1,7 +1,7 @@
 //! Who may join a group and who owns it: creation with a join policy, changes of that policy, and the hand-over.
 
-use throng_protocol::cluster::{AffectedMembers, GroupKind};
 use throng_protocol::cluster::invitations::JoinPolicy;
+use throng_protocol::cluster::{AffectedMembers, GroupKind};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, UserId, UserNumber};
 use throng_protocol::model::FenceKind;
@@ -21,9 +21,16 @@ pub(super) fn apply(view: &dyn View, command: &JoinCommand, effects: &mut Effect
     let JoinCommand { app, group, .. } = command;
     let (group_ref, now_ms) = (GroupRef { app, group }, command.proposed_ms);
     match &command.change {
-        JoinChange::CreateGroup { user, number, members_max, policy, is_default } => {
+        JoinChange::CreateGroup {
+            user,
+            number,
+            members_max,
+            policy,
+            is_default,
+        } => {
             let mut batch = Batch::new(view, effects);
-            let reply = batch.run(|view, effects| create(view, group_ref, user, *number, *members_max, effects))?;
+            let reply =
+                batch.run(|view, effects| create(view, group_ref, user, *number, *members_max, effects))?;
             let mut record = group::record(&batch, group_ref)?;
             if let Reply::Group { created: true, .. } = reply {
                 record.set_join_policy(*policy);
@@ -35,10 +42,16 @@ pub(super) fn apply(view: &dyn View, command: &JoinCommand, effects: &mut Effect
             Ok(reply)
         }
         JoinChange::SetPolicy { policy, by } => set_policy(view, group_ref, *policy, *by, effects),
-        JoinChange::HandOver { user, number, by } => {
-            hand_over(view, &Target::new(app, group, user, *number), *by, now_ms, effects)
+        JoinChange::HandOver { user, number, by } => hand_over(
+            view,
+            &Target::new(app, group, user, *number),
+            *by,
+            now_ms,
+            effects,
+        ),
+        JoinChange::Invite { code, terms, by } => {
+            invitation::create(view, group_ref, (code, *terms), *by, now_ms, effects)
         }
-        JoinChange::Invite { code, terms, by } => invitation::create(view, group_ref, (code, *terms), *by, now_ms, effects),
         JoinChange::Revoke { code, by } => invitation::revoke(view, group_ref, code, *by, now_ms, effects),
         JoinChange::Accept { code, user, number } => {
             invitation::accept(view, group_ref, code, (user, *number), now_ms, effects)
@@ -99,7 +112,12 @@ fn hand_over(
     now_ms: u64,
     effects: &mut Effects,
 ) -> Outcome {
-    let Target { app, group, user, number } = *target;
+    let Target {
+        app,
+        group,
+        user,
+        number,
+    } = *target;
     let group_ref = GroupRef { app, group };
     let mut record = group::record(view, group_ref)?;
     direct::refuse_change(record.kind, "members")?;
@@ -126,7 +144,8 @@ fn hand_over(
     let queued = match member(previous)?.filter(|_| has_creator) {
         Some(MemberRecord { name, .. }) => {
             let demoted = Target::new(app, group, &name, previous);
-            RightsChange::begin(view, &demoted, record, now_ms)?.change_rights(Some(FenceKind::Rights), effects)?
+            RightsChange::begin(view, &demoted, record, now_ms)?
+                .change_rights(Some(FenceKind::Rights), effects)?
         }
         None => broadcast_revocation(view, app, group, &mut record, RevokedRight::None, effects)?,
     };

@@ -45,7 +45,13 @@ pub fn unindexed_names(view: &dyn View) -> Result<Option<IndexNames>, ApplyError
         // An erased name must not return to the log.
         if (!is_own_term(user.as_str()) || !display_name.is_empty()) && !is_erased(view, number)? {
             let terms = Vec::new();
-            users.push(NamedUser { app, user, number, display_name, terms });
+            users.push(NamedUser {
+                app,
+                user,
+                number,
+                display_name,
+                terms,
+            });
         }
         through = Some(key);
         if bytes >= NAME_BACKFILL_BYTES_MAX {
@@ -57,7 +63,8 @@ pub fn unindexed_names(view: &dyn View) -> Result<Option<IndexNames>, ApplyError
 
 /// Whether a user name is its own term, so that the directory is its index.
 pub(crate) fn is_own_term(name: &str) -> bool {
-    name.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase())
+    name.bytes()
+        .all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase())
 }
 
 /// A user of the directory.
@@ -70,7 +77,12 @@ pub(super) struct Indexed<'a> {
 
 impl Indexed<'_> {
     /// Indexes the name of a new user. `term` is the leader's, if it has sent one.
-    pub(super) fn register(self, view: &dyn View, term: Option<&String>, effects: &mut Effects) -> Result<(), ApplyError> {
+    pub(super) fn register(
+        self,
+        view: &dyn View,
+        term: Option<&String>,
+        effects: &mut Effects,
+    ) -> Result<(), ApplyError> {
         if !self.user.as_str().is_ascii() {
             return self.set_terms(view, term.map(std::slice::from_ref), effects);
         }
@@ -81,7 +93,12 @@ impl Indexed<'_> {
     }
 
     /// Replaces the terms that a leader computes. They are `None` if it has proposed the command just before the upgrade.
-    pub(super) fn set_terms(self, view: &dyn View, terms: Option<&[String]>, effects: &mut Effects) -> Result<(), ApplyError> {
+    pub(super) fn set_terms(
+        self,
+        view: &dyn View,
+        terms: Option<&[String]>,
+        effects: &mut Effects,
+    ) -> Result<(), ApplyError> {
         if !effects.level().indexes_names() {
             return Ok(());
         }
@@ -93,7 +110,10 @@ impl Indexed<'_> {
         // The entry of the user name must survive a rename.
         let ascii_term = self.ascii_term();
         let is_valid = |term: &&String| term.len() <= TERM_BYTES_MAX && !term.contains('\0');
-        let terms = terms.iter().filter(is_valid).filter(|term| Some(*term) != ascii_term.as_ref());
+        let terms = terms
+            .iter()
+            .filter(is_valid)
+            .filter(|term| Some(*term) != ascii_term.as_ref());
         let mut terms: Vec<String> = terms.cloned().collect();
         throng_protocol::sort::sort_by(&mut terms, Ord::cmp);
         terms.dedup();
@@ -116,7 +136,9 @@ impl Indexed<'_> {
 
     /// Removes all entries of a user who is being erased.
     pub(super) fn erase(self, view: &dyn View, effects: &mut Effects) -> Result<(), ApplyError> {
-        if let Some(key) = self.ascii_term().map(|term| keys::name_term(self.app, &term, self.number))
+        if let Some(key) = self
+            .ascii_term()
+            .map(|term| keys::name_term(self.app, &term, self.number))
             && view.get(&key)?.is_some()
         {
             effects.delete(key);
@@ -132,7 +154,10 @@ impl Indexed<'_> {
 
     fn put(self, term: &str, effects: &mut Effects) {
         let user = self.user.clone();
-        effects.put(keys::name_term(self.app, term, self.number), &NameTermRecord { user });
+        effects.put(
+            keys::name_term(self.app, term, self.number),
+            &NameTermRecord { user },
+        );
     }
 }
 
@@ -140,7 +165,13 @@ impl Indexed<'_> {
 pub(super) fn restart_backfill(view: &dyn View, effects: &mut Effects) -> Result<(), ApplyError> {
     let running = read::<NameBackfillRecord>(view, &keys::name_backfill())?;
     let round = running.map_or(0, |running| running.round.wrapping_add(1));
-    effects.put(keys::name_backfill(), &NameBackfillRecord { round, through: Bytes::new() });
+    effects.put(
+        keys::name_backfill(),
+        &NameBackfillRecord {
+            round,
+            through: Bytes::new(),
+        },
+    );
     Ok(())
 }
 
@@ -150,11 +181,22 @@ pub(super) fn backfill(view: &dyn View, step: &IndexNames, effects: &mut Effects
     if read::<NameBackfillRecord>(view, &key)?.as_ref() != Some(&step.from) {
         return Ok(Reply::Purged { more: true });
     }
-    for NamedUser { app, user, number, display_name, terms } in &step.users {
+    for NamedUser {
+        app,
+        user,
+        number,
+        display_name,
+        terms,
+    } in &step.users
+    {
         if query::user_number(view, app, user)? != Some(*number) {
             continue;
         }
-        let indexed = Indexed { app, user, number: *number };
+        let indexed = Indexed {
+            app,
+            user,
+            number: *number,
+        };
         if let Some(term) = indexed.ascii_term() {
             indexed.put(&term, effects);
         }
@@ -167,5 +209,7 @@ pub(super) fn backfill(view: &dyn View, step: &IndexNames, effects: &mut Effects
         Some(through) => effects.put(key, &NameBackfillRecord { through, ..step.from }),
         None => effects.delete(key),
     }
-    Ok(Reply::Purged { more: step.through.is_some() })
+    Ok(Reply::Purged {
+        more: step.through.is_some(),
+    })
 }

@@ -173,7 +173,6 @@ impl PageReader<'_> {
     }
 
     /// The event of a reference, or of one of its members; `None` if the filter does not select it.
-    #[expect(clippy::too_many_lines, reason = "one arm per reference")]
     fn resolve(
         &self,
         reference: &EventReference,
@@ -418,7 +417,9 @@ fn size(subject: &EventSubject) -> usize {
                 reaction,
                 ..
             } => reaction.as_str().len() + event.message.as_ref().map_or(0, |message| message.size()),
-            EventSubject::Profile { profile, .. } => profile.display_name.len() + profile.avatar_url.len() + profile.data.len(),
+            EventSubject::Profile { profile, .. } => {
+                profile.display_name.len() + profile.avatar_url.len() + profile.data.len()
+            }
             EventSubject::Member { roles, .. } => roles.iter().map(|role| role.as_str().len() + 1).sum(),
             EventSubject::Group { .. } | EventSubject::User(_) | EventSubject::Suspension { .. } => 0,
         }

@@ -35,7 +35,11 @@ pub fn list_members(
         Ok(authorized) => authorized,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    let list = MemberList { view, group_ref, group };
+    let list = MemberList {
+        view,
+        group_ref,
+        group,
+    };
     match query {
         MemberQuery::Page { cursor, limit, .. } => list.page(channel.as_ref(), cursor.as_deref(), *limit),
         MemberQuery::Find(users) => list.find(users),
@@ -57,16 +61,27 @@ pub(super) fn authorize(
     if let Some(caller) = caller {
         reader = MemberAccess::of(view, group_ref, caller)?;
         if reader.is_none() {
-            return refuse(Code::NotMember, format!("only members of {name} may list its members"));
+            return refuse(
+                Code::NotMember,
+                format!("only members of {name} may list its members"),
+            );
         }
         if !role::permissions(view, app, name, &group, caller)?.has(Permissions::LIST_MEMBERS) {
             let text = format!("listing the members of {name} requires the permission `list_members`");
             return refuse(Code::Forbidden, text);
         }
     }
-    let Some(channel) = channel else { return Ok(Ok((group, None))) };
+    let Some(channel) = channel else {
+        return Ok(Ok((group, None)));
+    };
     match read::<ChannelRecord>(view, &keys::channel(app, name, channel))? {
-        Some(channel) if reader.as_ref().map_or(Ok(true), |reader| reader.can_access(&channel))? => Ok(Ok((group, Some(channel)))),
+        Some(channel)
+            if reader
+                .as_ref()
+                .map_or(Ok(true), |reader| reader.can_access(&channel))? =>
+        {
+            Ok(Ok((group, Some(channel))))
+        }
         _ => refuse(Code::ChannelUnknown, "the group has no such channel".to_owned()),
     }
 }

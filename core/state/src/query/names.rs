@@ -1,7 +1,7 @@
 //! The reads of a search by name: on a directory shard its index, and on a group's shard the members.
 
-use throng_protocol::cluster::names::{TermPage, TermPosition};
 use throng_protocol::cluster::Refusal;
+use throng_protocol::cluster::names::{TermPage, TermPosition};
 use throng_protocol::ids::{AppId, ChannelId, GroupRef, RoleId, UserId, UserNumber};
 
 use super::member_index::member;
@@ -11,7 +11,9 @@ use crate::management::access::MemberAccess;
 use crate::management::names::is_own_term;
 pub use crate::management::names::unindexed_names;
 use crate::management::role;
-use crate::record::{ChannelRecord, MemberRecord, NameTermRecord, ProfileRecord, UserRecord, key_part, read, scan_records};
+use crate::record::{
+    ChannelRecord, MemberRecord, NameTermRecord, ProfileRecord, UserRecord, key_part, read, scan_records,
+};
 use crate::tombstone::is_erased;
 use crate::view::View;
 use crate::{cluster_version, keys};
@@ -39,13 +41,20 @@ pub fn terms(
         entries.push((key_part(&key, parse, "term")?, user));
     }
     // Beyond the end of a full scan, that table may have further entries.
-    let ends = [&names, &entries].into_iter().filter_map(|found| found.get(limit - 1));
+    let ends = [&names, &entries]
+        .into_iter()
+        .filter_map(|found| found.get(limit - 1));
     let next = ends.map(|(position, _)| position).min().cloned();
     names.retain(|(position, _)| is_own_term(&position.0) && Some(position) > after);
     entries.append(&mut names);
     entries.retain(|(position, _)| next.as_ref().is_none_or(|next| position <= next));
-    let is_complete = cluster_version::read(view)?.indexes_names() && view.get(&keys::name_backfill())?.is_none();
-    Ok(TermPage { entries, next, is_complete })
+    let is_complete =
+        cluster_version::read(view)?.indexes_names() && view.get(&keys::name_backfill())?.is_none();
+    Ok(TermPage {
+        entries,
+        next,
+        is_complete,
+    })
 }
 
 /// The display name of each user of this shard's directory; `None` for an erased one.
@@ -87,12 +96,19 @@ impl<'a> Scope<'a> {
         if member(view, self.group, number)?.is_none() {
             return Ok(false);
         }
-        let Some(channel) = &self.channel else { return Ok(true) };
+        let Some(channel) = &self.channel else {
+            return Ok(true);
+        };
         MemberAccess::of(view, self.group, number)?.map_or(Ok(false), |member| member.can_access(channel))
     }
 
     /// The group's next members, whether or not the scope [contains](Self::contains) them.
-    pub fn page(&self, view: &dyn View, after: UserNumber, limit: usize) -> Result<Vec<(UserId, UserNumber)>, ApplyError> {
+    pub fn page(
+        &self,
+        view: &dyn View,
+        after: UserNumber,
+        limit: usize,
+    ) -> Result<Vec<(UserId, UserNumber)>, ApplyError> {
         let range = keys::members_after(self.group.app, self.group.group, after);
         let mut page = Vec::new();
         for (key, MemberRecord { name, .. }) in scan_records(view, range, limit)? {

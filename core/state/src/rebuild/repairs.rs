@@ -16,8 +16,8 @@ use crate::incarnation::{self, Incarnation};
 use crate::keys;
 use crate::management::names::is_own_term;
 use crate::record::{
-    ErasedRecord, ErasureRecord, ErasuresRecord, ListSettingsRecord, NameBackfillRecord, Record as _, TokenOwnerRecord,
-    UserRecord,
+    ErasedRecord, ErasureRecord, ErasuresRecord, ListSettingsRecord, NameBackfillRecord, Record as _,
+    TokenOwnerRecord, UserRecord,
 };
 
 #[derive(Debug, Clone)]

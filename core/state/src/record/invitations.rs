@@ -20,6 +20,7 @@ pub struct InvitationRecord {
 impl InvitationRecord {
     /// Its end, Unix milliseconds.
     pub fn expires_ms(&self) -> u64 {
-        self.created_ms.saturating_add(u64::from(self.terms.lifetime_s) * 1_000)
+        self.created_ms
+            .saturating_add(u64::from(self.terms.lifetime_s) * 1_000)
     }
 }

@@ -83,6 +83,7 @@ impl State {
             },
             Request::Node(_)
             | Request::Moderation(_)
+            | Request::Names(_)
             | Request::Profile(_)
             | Request::Devices(_)
             | Request::Push(_)

@@ -11,8 +11,8 @@ use crate::cluster::events::EventsRequest;
 use crate::cluster::files::FilesRequest;
 use crate::cluster::inbox::InboxRequest;
 use crate::cluster::invitations::{InvitationRequest, JoinPolicy};
-use crate::cluster::names::NamesRequest;
 use crate::cluster::moderation::ModerationRequest;
+use crate::cluster::names::NamesRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
@@ -29,10 +29,10 @@ use crate::cluster::{
     NodesRequest, NotifyRequest, ProfileRequest, Request, Requester, RuleChange, ShardRequest,
     UpgradeRequest, UserRequest,
 };
-use crate::model::{ClusterVersion, Permissions};
 use crate::model::ids::{AppId, GroupId};
 use crate::model::limits::PAGE_BYTES_TARGET;
 use crate::model::rate_limit::Target;
+use crate::model::{ClusterVersion, Permissions};
 
 const META: Route<'_> = Route::Shard(META_SHARD);
 
@@ -83,7 +83,11 @@ impl Feature {
         "word lists and hooks need",
     )
     .on_entry();
-    pub const NAME_SEARCH: Self = Self::new(ClusterVersion::indexes_names, "the search for members and users needs").on_entry();
+    pub const NAME_SEARCH: Self = Self::new(
+        ClusterVersion::indexes_names,
+        "the search for members and users needs",
+    )
+    .on_entry();
     pub const NAME_REVIEWS: Self =
         Self::new(ClusterVersion::reviews_names, "`review_names` needs").on_entry();
     pub const WORD_PATTERNS: Self = Self::new(
@@ -213,9 +217,13 @@ impl GroupRequest {
             .with_user(request.requester())
             .requires(Feature::BANS)
             .wire_13_if(request.needs_attribution(), Feature::ATTRIBUTION),
-            Self::CreateWithPolicy { members_max, policy, .. } => {
-                row(13, edge_if(members_max.is_none() && *policy != JoinPolicy::Locked)).requires(Feature::INVITATIONS)
-            }
+            Self::CreateWithPolicy {
+                members_max, policy, ..
+            } => row(
+                13,
+                edge_if(members_max.is_none() && *policy != JoinPolicy::Locked),
+            )
+            .requires(Feature::INVITATIONS),
             Self::Invitations(request) => request.spec(app, group),
         }
     }
@@ -241,9 +249,15 @@ impl NamesRequest {
     fn spec(&self) -> Spec<'_> {
         let row = |peers| Spec::control(13, peers).requires(Feature::NAME_SEARCH);
         match self {
-            Self::Members { app, group, by, .. } => row(edge_if(by.is_some())).by_key(Group(app, group)).with_user(*by),
-            Self::Users { app, .. } => row(NOT_EDGE).routed(Route::Local).charged_to(QueueOwner::App(app)),
-            Self::Terms { shard, .. } | Self::DisplayNames { shard, .. } => row(CORE).routed(Route::Shard(*shard)).leaf(),
+            Self::Members { app, group, by, .. } => row(edge_if(by.is_some()))
+                .by_key(Group(app, group))
+                .with_user(*by),
+            Self::Users { app, .. } => row(NOT_EDGE)
+                .routed(Route::Local)
+                .charged_to(QueueOwner::App(app)),
+            Self::Terms { shard, .. } | Self::DisplayNames { shard, .. } => {
+                row(CORE).routed(Route::Shard(*shard)).leaf()
+            }
         }
     }
 }

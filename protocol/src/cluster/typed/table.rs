@@ -19,11 +19,13 @@ use crate::cluster::blocks::BlockPair;
 use crate::cluster::events::{ActiveWebhook, EventsOverview, EventsReply, EventsRequest, Webhook};
 use crate::cluster::files::{FilesReply, FilesRequest, SignedUpload, SignedUrls, VerifyReport};
 use crate::cluster::inbox::{InboxPage, InboxReply, InboxRequest, JournalPosition, MissedEntries};
-use crate::cluster::invitations::{GroupPreview, InvitationInfo, InvitationReply, InvitationRequest, JoinPolicy};
-use crate::cluster::names::{NameMatches, NamesReply, NamesRequest, TermPage};
+use crate::cluster::invitations::{
+    GroupPreview, InvitationInfo, InvitationReply, InvitationRequest, JoinPolicy,
+};
 use crate::cluster::moderation::{
     AppModeration, HookStatus, ModerationPolicy, ModerationReply, ModerationRequest, WordAction, WordList,
 };
+use crate::cluster::names::{NameMatches, NamesReply, NamesRequest, TermPage};
 use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
 use crate::cluster::placement::ClusterMap;
 use crate::cluster::push::{self, PushReply, PushRequest};
