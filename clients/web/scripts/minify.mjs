@@ -15,7 +15,7 @@ const sharedClasses = {
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
 const ORDER = `edges wire/encoding wire/schema errors levels wire/flat wire/rows wire/checks wire/frames transports arguments addresses session
   reactions host abort connection queues model settings store collections updates list cache hiddenSync listSync readPosition receiver subscriber
-  originals stream writes history groups moderation search outbox profiles signals device quotes router removedMessages timeline reactionState
+  originals stream writes history groups invitations moderation search outbox profiles signals device quotes router removedMessages timeline reactionState
   threads files receipts threadList channel subscription chat`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {

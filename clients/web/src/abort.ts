@@ -10,8 +10,8 @@ export interface CallOptions {
 }
 
 /** A bound method with one argument. The second signature lets it be a callback of `map`, which passes an index in place of the options. */
-export interface BoundCall<Argument> {
-  (argument: Argument, options?: CallOptions): Promise<void>;
+export interface BoundCall<Argument, Options = CallOptions> {
+  (argument: Argument, options?: Options): Promise<void>;
   (argument: Argument): Promise<void>;
 }
 

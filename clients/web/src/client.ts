@@ -15,6 +15,15 @@ import { type Host, inThisThread, inWorker, type WebWorker } from './host.ts';
 import { blocked, type DirectChat, setBlock } from './inbox/direct.ts';
 import type { InboxEvent } from './inbox/receiver.ts';
 import { type InboxOptions, inbox } from './inbox/stream.ts';
+import {
+  createInvitation,
+  type GroupOptions,
+  type Invitation,
+  type InvitationOptions,
+  type InvitationPreview,
+  invitationOf,
+  type JoinPolicy,
+} from './invitations.ts';
 import type { Level } from './levels.ts';
 import { ChannelList, type ListedChannel, type ReadUpdate } from './list.ts';
 import { ListSync } from './listSync.ts';
@@ -209,15 +218,17 @@ export class Client {
 
   // ---- groups and channels
 
-  /** Creates a group, with the user as its first member. */
-  createGroup = ((group: string, options?: CallOptions) =>
-    this.thenRefreshList(this.requestInOrder(group, 'CreateGroup', { group }, options))) as BoundCall<string>;
+  /** Creates a group, with the user as its first member. With `closed: true`, others need an invitation to join. */
+  createGroup = ((group: string, options?: GroupOptions) => {
+    const closed = options?.closed;
+    return this.thenRefreshList(this.requestInOrder(group, closed === undefined ? 'CreateGroup' : 'CreateGroupWithPolicy', { group, closed }, options));
+  }) as BoundCall<string, GroupOptions>;
 
   /** Creates a public channel. Requires the permission `create_channels`. */
   createChannel = (group: string, channel: string, options?: CallOptions): Promise<void> =>
     this.thenRefreshList(this.request('CreateChannel', { group, channel }, { signal: options?.signal }));
 
-  /** Joins a group. */
+  /** Joins a group. A closed one is `forbidden`; see {@link acceptInvitation}. */
   join = ((group: string, options?: CallOptions) => this.thenRefreshList(this.requestInOrder(group, 'Join', { group }, options))) as BoundCall<string>;
 
   /** Leaves a group, which ends its subscriptions. */
@@ -239,6 +250,50 @@ export class Client {
   /** Like {@link groupChannels}, with names only. */
   async channelsOf(group: string, options?: CallOptions): Promise<string[]> {
     return (await this.groupChannels(group, options)).map((info) => info.channel);
+  }
+
+  // ---- closed groups and invitations
+
+  /** Closes or opens a group. Requires the permission `manage`, and that the app has not locked the group. */
+  async setJoinPolicy(group: string, closed: boolean, options?: CallOptions): Promise<void> {
+    await this.requestInOrder(group, 'SetJoinPolicy', { group, closed }, options);
+  }
+
+  /** Returns who may join a group that the user is in. */
+  async joinPolicy(group: string, options?: CallOptions): Promise<JoinPolicy> {
+    const { closed, locked, is_creator } = await this.request('ReadJoinPolicy', { group }, options);
+    return { closed, locked, isCreator: is_creator };
+  }
+
+  /** Gives the creator's rights to another member. Only the creator may, who then stays as an ordinary member. */
+  async handOver(group: string, user: string, options?: CallOptions): Promise<groups.Fence> {
+    return groups.fenceOf(await this.requestInOrder(group, 'HandOver', { group, user }, options));
+  }
+
+  /** Creates an invitation. Requires the permission `invite`, and ends early if the user loses it. */
+  createInvitation(group: string, options: InvitationOptions = {}): Promise<Invitation> {
+    return createInvitation(this, group, options);
+  }
+
+  /** Lists valid invitations, oldest first: the user's own with the permission `invite`, and all with `manage`. */
+  async invitations(group: string, options?: CallOptions): Promise<Invitation[]> {
+    return (await this.request('ReadInvitations', { group }, options)).invitations.map(invitationOf);
+  }
+
+  /** Ends one of the {@link invitations}, if it is still valid. Its users stay members. */
+  async revokeInvitation(group: string, code: string, options?: CallOptions): Promise<void> {
+    await this.request('RevokeInvitation', { group, code }, options);
+  }
+
+  /** Returns the title and size of the group to which a code invites. Every invalid code is `forbidden` alike. */
+  async previewInvitation(group: string, code: string, options?: CallOptions): Promise<InvitationPreview> {
+    const { title, members, is_member } = await this.request('PreviewInvitation', { group, code }, options);
+    return { title, members: Number(members), isMember: is_member };
+  }
+
+  /** Joins a group with a code. For a member it does nothing, so a retry spends no use. */
+  acceptInvitation(group: string, code: string, options?: CallOptions): Promise<void> {
+    return this.thenRefreshList(this.requestInOrder(group, 'AcceptInvitation', { group, code }, options));
   }
 
   // ---- rights and moderation
@@ -744,7 +799,7 @@ export class Client {
 
   // ---- members
 
-  /** Reads a page of a group's members. Like the next two methods, it requires the permission `list_members`. */
+  /** Reads a page of a group's members. Like the next three methods, it requires the permission `list_members`. */
   members(group: string, options: groups.MemberOptions = {}): Promise<groups.MemberPage> {
     return groups.members(this, group, options);
   }
@@ -757,6 +812,11 @@ export class Client {
   /** Returns those of the named users who are members of a group, with their roles. */
   findMembers(group: string, users: readonly string[], options?: CallOptions): Promise<groups.Member[]> {
     return groups.findMembers(this, group, users, options);
+  }
+
+  /** Finds the members whose user name, or a word of whose display name, starts with `prefix`. Case and accents do not matter. */
+  searchMembers(group: string, prefix: string, options: groups.MemberSearchOptions = {}): Promise<groups.MemberMatches> {
+    return groups.searchMembers(this, group, prefix, options);
   }
 
   /** Returns whether members of a group are online, in the order of `users`. Rejects with `forbidden` unless the app has made presence visible there. */

@@ -33,6 +33,7 @@ export type Permission =
   | 'mute'
   | 'manage'
   | 'list_members'
+  | 'invite'
   | (string & {});
 
 /** The user's rights in a group. */
@@ -80,6 +81,28 @@ export interface MemberPage {
   next: string | undefined;
   /** The number of members of the whole group, also if the page is that of a private channel. */
   count: number;
+}
+
+/** The options of {@link Client.searchMembers}. */
+export interface MemberSearchOptions extends CallOptions {
+  /** Finds only the members who can access this channel. */
+  channel?: string | undefined;
+  /** The most matches, at most 100; by default 20. */
+  limit?: number | undefined;
+}
+
+/** A member that a search has found. */
+export interface MemberMatch extends Member {
+  /** Empty if the user has none. */
+  displayName: string;
+}
+
+/** The result of {@link Client.searchMembers}. */
+export interface MemberMatches {
+  /** Sorted by the text that matched. */
+  members: MemberMatch[];
+  /** Whether other members may match too. A longer prefix finds them. */
+  incomplete: boolean;
 }
 
 /** Whether a user has a session. It is `'unknown'` for a user who is not a member, and if the cluster cannot tell right now. */
@@ -197,6 +220,11 @@ export async function findMembers(client: Client, group: string, users: readonly
   const names = [...new Set(users)];
   for (const batch of batches(names, MEMBERS_MAX)) results.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
   return results.map(serializable);
+}
+
+export async function searchMembers(client: Client, group: string, prefix: string, { channel, limit, signal }: MemberSearchOptions): Promise<MemberMatches> {
+  const { members, incomplete } = await client.request('SearchMembers', { group, channel, prefix, limit }, { signal });
+  return { members: members.map(({ display_name, ...member }) => serializable({ ...member, displayName: display_name })), incomplete };
 }
 
 export async function online(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<OnlineState[]> {

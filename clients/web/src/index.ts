@@ -15,8 +15,11 @@ export type {
   Fence,
   GroupChannel,
   Member,
+  MemberMatch,
+  MemberMatches,
   MemberOptions,
   MemberPage,
+  MemberSearchOptions,
   Mention,
   MentionPage,
   OnlineState,
@@ -30,6 +33,7 @@ export type { WebWorker } from './host.ts';
 export { type DirectChat, isDirect } from './inbox/direct.ts';
 export type { InboxEvent } from './inbox/receiver.ts';
 export type { InboxOptions } from './inbox/stream.ts';
+export type { GroupOptions, Invitation, InvitationOptions, InvitationPreview, JoinPolicy } from './invitations.ts';
 export type { EffectiveLevel, Level, Rule } from './levels.ts';
 export { ChannelList, type ListedChannel } from './list.ts';
 export type { Annotations, Attachment, Body, Entry, Hole, Kind, Mentions, Position, Quote, ReactionCount, StoredEntry, ThreadSummary } from './model.ts';

@@ -51,7 +51,7 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
-  /^(History|Sync|Changes|Subscribe|Search|FindMembers|Read(Messages|Indexed|Files|Bans|Reports|Receipts|Expansion|List|Inbox|Members|Profiles|GroupProfile|Threads))$/;
+  /^(History|Sync|Changes|Subscribe|Search|SearchMembers|FindMembers|Read(Messages|Indexed|Invitations|Files|Bans|Reports|Receipts|Expansion|List|Inbox|Members|Profiles|GroupProfile|Threads))$/;
 /** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
 const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */

@@ -48,6 +48,7 @@ const REASONS_MAX = 20;
 const KEY_BYTES_MAX = 32;
 const VALUE_BYTES_MAX = 4_096;
 const DELETE_MESSAGES_S_MAX = 86_400;
+const INVITATION_LIFETIME_MS_MAX = 365 * 86_400_000;
 const READS = /^(Read|Find|Query|History|Sync|Changes|Search)/;
 const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
 
@@ -90,6 +91,7 @@ const converted: Check = (value) => value;
 const [epoch, seq, seqOrZero] = [integer(1, EPOCH_MAX), integer(1), integer(0)];
 const contentType = text(64);
 const reason = text(512);
+const code = text(64);
 const body = must('a string or a Uint8Array', (value) => isText(value) || isBytes(value));
 const reaction = identifier(VALUE_BYTES_MAX);
 
@@ -139,7 +141,11 @@ const options = optionsWith({});
 /** A read without pages also takes the options of a paged one. A write does not, since they would seem to restrict it. */
 const readOptions = optionsWith({}, {}, ['before', 'after', 'cursor']);
 /** As a callback of `map`, a bound method gets an index in place of its options. */
-const boundOptions: Check = (value, field) => (typeof value === 'number' ? undefined : options(value, field));
+const bound =
+  (check: Check): Check =>
+  (value, field) =>
+    typeof value === 'number' ? undefined : check(value, field);
+const boundOptions = bound(options);
 const withRule =
   (check: Check, expected: string, isValid: (value: Parameters<Check>[0]) => boolean): Check =>
   (value, field) =>
@@ -322,13 +328,22 @@ export const CLIENT_THROWING: Signatures = {
 
 export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestInOrder' | 'attempt'> | 'subscribe'> = {
   opened: { options },
-  createGroup: { ...GROUP, options: boundOptions },
+  // `null` must not turn a closed group into an open one.
+  createGroup: { ...GROUP, options: bound(optionsWith({}, { closed: flag })) },
   createChannel: { ...CHANNEL, options: boundOptions },
   join: { ...GROUP, options: boundOptions },
   leave: { ...GROUP, options: boundOptions },
   groups: { options: readOptions },
   groupChannels: { ...GROUP, options: readOptions },
   channelsOf: { ...GROUP, options: readOptions },
+  setJoinPolicy: { ...GROUP, closed: flag, options },
+  joinPolicy: { ...GROUP, options: readOptions },
+  handOver: { ...GROUP, ...USER },
+  createInvitation: { ...GROUP, options: optionsWith({ lifetimeMs: integer(1, INVITATION_LIFETIME_MS_MAX), usesMax: integer(0, 2 ** 32 - 1) }) },
+  invitations: { ...GROUP, options: readOptions },
+  revokeInvitation: { ...GROUP, code, options },
+  previewInvitation: { ...GROUP, code, options: readOptions },
+  acceptInvitation: { ...GROUP, code, options },
   rights: { ...GROUP, options: readOptions },
   kick: { ...GROUP, user: name, options: optionsWith({ reason }) },
   mute: { ...GROUP, user: name, until, options: optionsWith({ reason }) },
@@ -409,6 +424,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestI
   members: { ...GROUP, options: optionsWith({ channel: anyChannel, cursor: text(512), limit: integer(0, 100) }) },
   memberCount: { ...GROUP, options: readOptions },
   findMembers: { ...GROUP, users: array(name), options: readOptions },
+  searchMembers: { ...GROUP, prefix: text(256), options: optionsWith({ channel: anyChannel, limit: integer(0, 100) }) },
   online: { ...GROUP, users: array(name), options: readOptions },
   profile: { user: name, options: readOptions },
   profiles: { users: array(name), options: readOptions },

@@ -24,8 +24,8 @@ const CLIENT_FRAMES = new Set(Array.from(SCHEMA.matchAll(/\/\/ Frame \d+, client
 /** Fields of requests that hold a name or nothing. */
 const OPTIONAL_NAMES = /^(after_name|name)$/;
 /** The requests in which a channel may be left out. */
-const NO_CHANNEL = /^(Signal|ReadMembers|SetGroupProfile|(Read|Set)Notifications)$/;
-const TEXTS: Record<string, number> = { token: 4_096, client: 1_024, since: 16_384, after: 32, cursor: 512, push_text: 1_024 };
+const NO_CHANNEL = /^(Signal|(Read|Search)Members|SetGroupProfile|(Read|Set)Notifications)$/;
+const TEXTS: Record<string, number> = { token: 4_096, client: 1_024, since: 16_384, after: 32, cursor: 512, push_text: 1_024, prefix: 256 };
 
 const hasTsAndPlace = (place: Fields): boolean => place['ts'] !== 0n && Boolean(place['epoch'] || place['seq'] || place['anchor']);
 const isTwice = (all: string[]): boolean => new Set(all).size !== all.length;
@@ -75,6 +75,8 @@ const RULES: Rules = {
   KeepChannel: ({ change }) => change < 1 || change > 4,
   ReadMembers: ({ limit }) => limit > 100,
   FindMembers: ({ users }) => users.length > 100,
+  SearchMembers: ({ limit }) => limit > 100,
+  CreateInvitation: ({ lifetime_s }) => lifetime_s > 365 * 86_400,
   ReadOnline: ({ users }) => users.length < 1 || users.length > 100,
   ReadProfiles: ({ users }) => users.length < 1 || users.length > 64,
   SetProfile: ({ fields, display_name, avatar_url }) =>

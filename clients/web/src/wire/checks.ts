@@ -30,7 +30,7 @@ const URL_BYTES_MAX = 8_192;
 export const SEARCH_HITS_MAX = 50;
 export const SEARCH_CURSOR_BYTES_MAX = 128;
 
-const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
+const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer', 'inviter'];
 /** The most bytes of a string, or of each string in a vector. */
 const TEXTS: Record<string, number> = {
   edge: TEXT_BYTES_MAX,
@@ -42,6 +42,7 @@ const TEXTS: Record<string, number> = {
   next: CURSOR_BYTES_MAX,
   content_type: 64,
   by: NAME_BYTES_MAX,
+  code: 64,
   display_name: LINE_BYTES_MAX,
   avatar_url: TEXT_BYTES_MAX,
   data: TEXT_BYTES_MAX,
@@ -75,7 +76,7 @@ export function check(name: string, fields: Fields): InvalidField {
 export function checkCommonFields(table: string, fields: Fields): InvalidField {
   for (const [field, value] of Object.entries(fields)) {
     if (typeof value === 'string') {
-      const isOptional = /default_channel|peer|Signalled channel|reports sender/.test(`${table} ${field}`);
+      const isOptional = /default_channel|peer|inviter|Signalled channel|reports sender/.test(`${table} ${field}`);
       if (NAMES.includes(field) && !(isOptional && value === '') && !isName(value)) return field;
       if (field === 'reaction' && !isReaction(value)) return field;
       if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
@@ -117,6 +118,7 @@ export const isInvalidSeqs = ({ seqs }: Fields): boolean => seqs.length > SEQS_M
 const column = <T>(all: Fields[], field: string): T[] => all.map((item) => item[field]);
 const sorted = (names: string[]): boolean => areNames(names, 100) && names.every((name, index) => sortsAfter(bytes(name), bytes(names[index - 1] ?? '')));
 export const areNames = (names: string[], max: number): boolean => names.length <= max && names.every(isName);
+const isInvalidMembers = ({ members }: Fields): boolean => members.length > 100 || members.some((item: Fields) => item['roles'].length > 32);
 
 const EDGE_RULES: Rules = {
   ...INBOX_RULES,
@@ -144,7 +146,9 @@ const EDGE_RULES: Rules = {
   Skipped: ({ prev, seq, changed }) => seq <= prev || changed.length > 64 || !ascends([0n, ...changed, prev + 1n]),
   Audience: ({ typists }) => typists.length > 3,
   Online: ({ states }) => states.length > 100,
-  Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((item: Fields) => item['roles'].length > 32),
+  Members: (fields) => isInvalidMembers(fields) || size(fields['next']) > MEMBERS_CURSOR_BYTES_MAX,
+  MemberMatches: isInvalidMembers,
+  Invitations: ({ invitations }) => invitations.length > 1_000,
   Bans: ({ bans }) => bans.length > 200 || bans.some((item: Fields) => size(item['reason']) > REASON_BYTES_MAX),
   Reports: ({ reports, next }) =>
     reports.length > 100 ||

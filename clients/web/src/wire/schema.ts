@@ -1257,6 +1257,108 @@ export interface ThreadsChanged {
   channels: ChannelName[];
 }
 
+export interface CreateGroupWithPolicy {
+  request: bigint;
+  group: string;
+  closed: boolean;
+}
+
+export interface SetJoinPolicy {
+  request: bigint;
+  group: string;
+  closed: boolean;
+}
+
+export interface ReadJoinPolicy {
+  request: bigint;
+  group: string;
+}
+
+export interface JoinPolicy {
+  request: bigint;
+  closed: boolean;
+  locked: boolean;
+  is_creator: boolean;
+}
+
+export interface HandOver {
+  request: bigint;
+  group: string;
+  user: string;
+}
+
+export interface CreateInvitation {
+  request: bigint;
+  group: string;
+  key: bigint;
+  lifetime_s: number;
+  uses_max: number;
+}
+
+export interface ReadInvitations {
+  request: bigint;
+  group: string;
+}
+
+export interface Invitation {
+  code: string;
+  inviter: string;
+  expires_ms: bigint;
+  uses: number;
+  uses_max: number;
+}
+
+export interface Invitations {
+  request: bigint;
+  invitations: Invitation[];
+}
+
+export interface RevokeInvitation {
+  request: bigint;
+  group: string;
+  code: string;
+}
+
+export interface PreviewInvitation {
+  request: bigint;
+  group: string;
+  code: string;
+}
+
+export interface InvitationPreview {
+  request: bigint;
+  title: string;
+  members: bigint;
+  is_member: boolean;
+}
+
+export interface AcceptInvitation {
+  request: bigint;
+  group: string;
+  code: string;
+}
+
+export interface SearchMembers {
+  request: bigint;
+  group: string;
+  channel: string;
+  prefix: string;
+  limit: number;
+}
+
+export interface MemberMatch {
+  user: string;
+  number: bigint;
+  display_name: string;
+  roles: string[];
+}
+
+export interface MemberMatches {
+  request: bigint;
+  members: MemberMatch[];
+  incomplete: boolean;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1388,6 +1490,20 @@ export interface Messages {
   ReadThreads: ReadThreads;
   Threads: Threads;
   ThreadsChanged: ThreadsChanged;
+  CreateGroupWithPolicy: CreateGroupWithPolicy;
+  SetJoinPolicy: SetJoinPolicy;
+  ReadJoinPolicy: ReadJoinPolicy;
+  JoinPolicy: JoinPolicy;
+  HandOver: HandOver;
+  CreateInvitation: CreateInvitation;
+  ReadInvitations: ReadInvitations;
+  Invitations: Invitations;
+  RevokeInvitation: RevokeInvitation;
+  PreviewInvitation: PreviewInvitation;
+  InvitationPreview: InvitationPreview;
+  AcceptInvitation: AcceptInvitation;
+  SearchMembers: SearchMembers;
+  MemberMatches: MemberMatches;
 }
 
 /** The requests that have one response, with its type. */
@@ -1459,6 +1575,16 @@ export interface Responses {
   Search: Found;
   UpdateThread: Done;
   ReadThreads: Threads;
+  CreateGroupWithPolicy: Done;
+  SetJoinPolicy: Done;
+  ReadJoinPolicy: JoinPolicy;
+  HandOver: Fenced;
+  CreateInvitation: Invitations;
+  ReadInvitations: Invitations;
+  RevokeInvitation: Done;
+  PreviewInvitation: InvitationPreview;
+  AcceptInvitation: Done;
+  SearchMembers: MemberMatches;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1604,7 +1730,21 @@ Found,,channels:[@ChannelHits,next:s,missing:i,unindexed;\
 UpdateThread?,,group:s,channel:s,root_epoch:i,root_seq,follow:y,read;\
 ReadThreads?,,after_name:s,only:[@ChannelName,live:b;\
 Threads,,threads:[@UserThread,next:s;\
-ThreadsChanged,channels:[@ChannelName`,
+ThreadsChanged,channels:[@ChannelName;\
+CreateGroupWithPolicy?,,group:s,closed:b;\
+SetJoinPolicy?,,group:s,closed:b;\
+ReadJoinPolicy?,,group:s;\
+JoinPolicy,,closed:b,locked:b,is_creator:b;\
+HandOver?,,group:s,user:s;\
+CreateInvitation?,,group:s,key,lifetime_s:i,uses_max:i;\
+ReadInvitations?,,group:s;\
+Invitations,,invitations:[@Invitation;\
+RevokeInvitation?,,group:s,code:s;\
+PreviewInvitation?,,group:s,code:s;\
+InvitationPreview,,title:s,members,is_member:b;\
+AcceptInvitation?,,group:s,code:s;\
+SearchMembers?,,group:s,channel:s,prefix:s,limit:i;\
+MemberMatches,,members:[@MemberMatch,incomplete:b`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
@@ -1633,5 +1773,7 @@ Attachment,id,name:s,media_type:s,size,width:i,height:i,duration_ms,thumbnail;\
 HttpHeader,name:s,value:s;\
 FileUrl,id,url:s;\
 ChannelHits,channel:s,number,epoch:i,entries:[@Entry;\
-UserThread,group:s,channel:s,root_epoch:i,root_seq,following:b,last_reply,last_reply_ms,first_unread,unread:i,mentions:i,badge:i`,
+UserThread,group:s,channel:s,root_epoch:i,root_seq,following:b,last_reply,last_reply_ms,first_unread,unread:i,mentions:i,badge:i;\
+Invitation,code:s,inviter:s,expires_ms,uses:i,uses_max:i;\
+MemberMatch,user:s,number,display_name:s,roles:[s`,
 ];

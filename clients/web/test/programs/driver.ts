@@ -6,6 +6,7 @@ import {
   type Chat,
   Client,
   type Entry,
+  type Invitation,
   type Level,
   type Listed,
   type Member,
@@ -102,6 +103,11 @@ interface Request {
   sender?: string;
   since_ms?: number;
   has_attachment?: boolean;
+  closed: boolean;
+  code: string;
+  lifetime_ms?: number;
+  uses_max?: number;
+  prefix: string;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -154,6 +160,14 @@ const entriesOf = ({ entries }: { entries: Entry[] }): object[] => entries.map(e
 const memberOf = ({ user, roles }: Member): object => ({ user, roles });
 const profileOf = ({ displayName, avatarUrl, data }: Profile): object => ({ display_name: displayName, avatar_url: avatarUrl, data });
 const mentionsOf = ({ mentions }: Request): MentionsInput | undefined => mentions && { ...mentions, userGroups: mentions.user_groups };
+
+const invitationOf = ({ code, inviter, expires, uses, usesMax }: Invitation): object => ({
+  code,
+  inviter: inviter ?? null,
+  expires_ms: expires.getTime(),
+  uses,
+  uses_max: usesMax ?? null,
+});
 
 const pageOf = ({ mentions, next, more }: MentionPage): object => ({
   mentions: mentions.map(({ time, userGroup, ...mention }) => ({ ...mention, user_group: userGroup })),
@@ -230,6 +244,15 @@ async function transfer(r: Request): Promise<number[]> {
 
 const OPERATIONS: Record<string, (r: Request) => unknown> = {
   create_group: (r) => client.createGroup(r.group),
+  create_group_with_policy: (r) => client.createGroup(r.group, { closed: r.closed }),
+  set_join_policy: (r) => client.setJoinPolicy(r.group, r.closed),
+  join_policy: (r) => client.joinPolicy(r.group).then(({ isCreator, ...policy }) => ({ ...policy, is_creator: isCreator })),
+  hand_over: async (r) => void (await client.handOver(r.group, r.user)),
+  create_invitation: (r) => client.createInvitation(r.group, { lifetimeMs: r.lifetime_ms, usesMax: r.uses_max }).then(invitationOf),
+  invitations: async (r) => (await client.invitations(r.group)).map(invitationOf),
+  revoke_invitation: (r) => client.revokeInvitation(r.group, r.code),
+  preview_invitation: (r) => client.previewInvitation(r.group, r.code).then(({ isMember, ...preview }) => ({ ...preview, is_member: isMember })),
+  accept_invitation: (r) => client.acceptInvitation(r.group, r.code),
   join: (r) => client.join(r.group),
   leave: (r) => client.leave(r.group),
   groups: () => client.groups(),
@@ -389,6 +412,10 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   },
   member_count: (r) => client.memberCount(r.group),
   find_members: async (r) => (await client.findMembers(r.group, r.users)).map(memberOf),
+  async search_members(r) {
+    const { members, incomplete } = await client.searchMembers(r.group, r.prefix, { channel: r.channel, limit: r.limit });
+    return { members: members.map((member) => ({ ...memberOf(member), display_name: member.displayName })), incomplete };
+  },
   online: (r) => client.online(r.group, r.users),
   profile: (r) => client.profile(r.user).then((profile) => profile && profileOf(profile)),
   profiles: async (r) => Object.fromEntries([...(await client.profiles(r.users))].map(([user, profile]) => [user, profileOf(profile)])),
