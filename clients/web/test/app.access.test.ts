@@ -102,6 +102,8 @@ async function tourChannel(user: User, check: Check): Promise<void> {
   await check('level', 'input[name=until]');
   await choose(user, 'Channel actions', 'Bans');
   await check('bans', '.groups li');
+  await choose(user, 'Channel actions', 'Invite people', 'Create a link');
+  await check('invitations', '.invitations li');
   await choose(user, 'Channel actions', 'Reports');
   await check('reports', '.report');
   await user.press('Close', '.panel');

@@ -88,7 +88,7 @@ test('moderation', async (context) => {
     await choose(ann, 'Channel actions', 'Who can join');
     await save('closed');
     await join();
-    await bob.sees('.toast', 'closed to new members');
+    await bob.sees('.toast', 'This group is private');
     await choose(ann, 'Channel actions', 'Who can join');
     await save('open');
     await join();

@@ -149,6 +149,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
 
   await context.test('a group is created, found and joined', async () => {
     await choose(ann, 'Add a group or chat', 'Create a group');
+    await ann.click('input[name=private]');
     await submit(ann, 'name', club);
     await ann.sees('.heading', club);
     await bob.showList();
@@ -314,7 +315,7 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
 
   await context.test('lets a moderator mute, unmute and kick', async () => {
     await openMember(ann, bob);
-    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Change role', 'Mute', 'Kick', 'Ban', 'Block']);
+    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Change role', 'Hand over the group', 'Mute', 'Kick', 'Ban', 'Block']);
     await choose(ann, 'Mute', 'Apply');
     await ann.sees('.toast', 'is muted');
     await assert.rejects(group.say('general', bob, 'hello'), /muted/);

@@ -224,6 +224,7 @@ impl Site {
                 ));
             }
             (Method::POST, "/enter") => back_end?.sign_in(body(request).await?).await?,
+            (Method::POST, "/invitation") => back_end?.invitation(body(request).await?).await?,
             (Method::POST, "/direct") => back_end?.direct(body(request).await?).await?,
             (Method::POST, "/member-list") => back_end?.member_list(body(request).await?).await?,
             (Method::POST, "/private-channel") => back_end?.private_channel(body(request).await?).await?,

@@ -1,10 +1,12 @@
 // The screens that greet a user: sign-in, and the pane that shows while no channel is open.
 import { AppWindow, Compass, Plus } from 'lucide-react';
-import { type ReactElement, useEffect, useRef } from 'react';
+import { type ReactElement, useCallback, useEffect, useRef } from 'react';
+import { INVALID_INVITATION } from './errors.ts';
 import { checkName, isSameName } from './format.ts';
+import { acceptedCode, InvitationHeading } from './people/Invitations.tsx';
 import { Name } from './people/Name.tsx';
 import { BrowseGroups, CreateGroup } from './sidebar/GroupDialogs.tsx';
-import { AppError, enter, isDemo } from './site.ts';
+import { AppError, enter, isDemo, previewInvitation } from './site.ts';
 import { navigate, route, urlOf } from './state/route.ts';
 import { recentUsers, signIn, wasSignedOut } from './state/session.ts';
 import { useStore } from './state/store.ts';
@@ -17,6 +19,9 @@ export function SignIn(): ReactElement {
   const input = (): HTMLInputElement => form.current?.querySelector('input') as HTMLInputElement;
   const demo = useLoad(isDemo);
   const recent = useStore(recentUsers);
+  const view = useStore(route);
+  const invitation = typeof view === 'object' && 'code' in view ? view : undefined;
+  const preview = useLoad(useCallback(async () => invitation && previewInvitation(invitation), [invitation])).data;
   const { onSubmit, isBusy, error } = useSubmit(async (fields) => {
     const rawText = checkName(fields('name'));
     // User names are case-sensitive, and phones capitalize the first letter.
@@ -24,6 +29,7 @@ export function SignIn(): ReactElement {
     if (/^(all|everyone)$|[@,]/i.test(user)) throw new AppError('A name cannot be “all” or “everyone”, or contain “@” or a comma.');
     const first = await enter(user);
     if (route.get() === 'home') navigate(first);
+    if (preview) acceptedCode.set(invitation?.code);
     signIn(user);
   });
   const continueAs = (user: string): void => {
@@ -35,8 +41,19 @@ export function SignIn(): ReactElement {
     <main className="sign-in">
       <form ref={form} className="choose" onSubmit={onSubmit}>
         <img src="/icon.svg" alt="" width={56} height={56} />
-        <h1>Welcome to throng</h1>
-        <p>Group chat without a member limit, running on this machine.</p>
+        {invitation && preview ? (
+          <InvitationHeading group={invitation.group} preview={preview} />
+        ) : (
+          <>
+            <h1>Welcome to throng</h1>
+            <p>Group chat without a member limit, running on this machine.</p>
+          </>
+        )}
+        {preview === null && (
+          <p className="note" role="alert">
+            {INVALID_INVITATION}
+          </p>
+        )}
         {wasSignedOut.get() && (
           <p className="note" role="alert">
             You were signed out on all devices. Your drafts and unsent messages are kept.
@@ -47,7 +64,7 @@ export function SignIn(): ReactElement {
           {error || demo.error}
         </p>
         <button type="submit" className="button primary" aria-busy={isBusy}>
-          Start chatting
+          {preview ? 'Join' : 'Start chatting'}
         </button>
         {recent.length > 0 && (
           <div className="recent">

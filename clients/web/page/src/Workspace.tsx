@@ -12,6 +12,7 @@ import { useBadgeTitle, useDesktopNotifications, useReplyNotifications } from '.
 import { deviceName, useDevice } from './notifications/device.ts';
 import { useLocalMutes } from './notifications/mutes.ts';
 import { useBlockSync } from './people/direct.ts';
+import { InvitationView } from './people/Invitations.tsx';
 import { ensureProfile } from './people/person.ts';
 import { usePush } from './push/usePush.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
@@ -49,7 +50,10 @@ export function Workspace({ user }: { user: string }): ReactNode {
         {view === 'home' && <Home user={user} />}
         {view === 'mentions' && <Mentions />}
         {view === 'threads' && <Threads />}
-        {typeof view === 'object' && <Conversation key={view.group} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />}
+        {typeof view === 'object' && 'code' in view && <InvitationView key={view.code} invitation={view} />}
+        {typeof view === 'object' && 'channel' in view && (
+          <Conversation key={view.group} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />
+        )}
       </div>
       <Background />
       <ConnectionStatus />

@@ -102,8 +102,16 @@ export function endOf(text: string): string {
   return end ? ` until ${deadlineOf(new Date(Number(end)))}` : '';
 }
 
-/** A `catch` handler for a join. A ban and a closed group have the same code, and differ only in their messages. */
-export function explainJoin(error: ThrongError): never {
-  const ban = `You are banned from this group${endOf(error.message)}.`;
-  return explain('forbidden', error.message.includes(' is banned') ? ban : 'This group is closed to new members.')(error);
-}
+/** A `catch` handler for a join. A ban has the same code as the other refusals, and differs only in its message. */
+const explainRefusal =
+  (text: string) =>
+  (error: ThrongError): never =>
+    explain('forbidden', error.message.includes(' is banned') ? `You are banned from this group${endOf(error.message)}.` : text)(error);
+
+export const explainJoin = explainRefusal('This group is private. You need an invitation link to join it.');
+
+export const INVALID_INVITATION = 'This invitation link is not valid. It may have expired, or have been used up or revoked. Ask for a new one.';
+
+/** A mangled link may have a code that is too long. */
+export const explainInvitation = (error: ThrongError): never =>
+  (error.code === 'invalid_field' ? explain(error.code, INVALID_INVITATION) : explainRefusal(INVALID_INVITATION))(error);

@@ -9,6 +9,17 @@ export interface ConversationId {
   root?: { epoch: number; seq: number } | undefined;
 }
 
+/** The content of an invitation link. */
+export interface InvitationId {
+  group: string;
+  code: string;
+}
+
+export interface GroupPreview {
+  title: string;
+  members: number;
+}
+
 /** A group that anybody may join. */
 export interface OpenGroup {
   group: string;
@@ -68,6 +79,9 @@ export const enter = (user: string): Promise<ConversationId> => call('/enter', {
 
 export const openGroups = (): Promise<{ groups: OpenGroup[]; more: boolean }> => call('/groups');
 
+/** The group to which a link invites, for a visitor who has no token yet; `null` if the link is not valid. */
+export const previewInvitation = (invitation: InvitationId): Promise<GroupPreview | null> => call('/invitation', invitation);
+
 /** Grants `list_members` to all members of a group. */
 export const allowMemberList = (group: string): Promise<unknown> => call('/member-list', { group });
 
@@ -83,9 +97,6 @@ export const deleteChannel = (user: string, conversation: ConversationId): Promi
 /** Reads a channel's slow mode, or with `seconds` sets it. 0 is off. */
 export const slowMode = (user: string, conversation: ConversationId, seconds?: number): Promise<{ seconds: number }> =>
   call('/slow-mode', { user, ...conversation, seconds });
-
-/** Reads whether a group is `open` or `closed` to joins, or with `join` sets it. */
-export const joinPolicy = (user: string, group: string, join?: string): Promise<{ join: string }> => call('/join-policy', { user, group, join });
 
 /** The role that `setModerator` assigns. */
 export const MODERATOR = 'moderator';

@@ -57,6 +57,12 @@ pub struct GroupRequest {
 }
 
 #[derive(Debug, Deserialize)]
+pub struct InvitationRequest {
+    group: String,
+    code: String,
+}
+
+#[derive(Debug, Deserialize)]
 pub struct DirectRequest {
     user: String,
     with: String,
@@ -165,6 +171,23 @@ impl BackEnd {
         Ok(Some(
             json!({ "group": group, "title": title, "topic": topic, "members": info["members"] }),
         ))
+    }
+
+    /// `POST /invitation`: the title and size of the group to which a code invites, for a visitor who has not signed in.
+    /// `null` for a code that is not valid.
+    pub async fn invitation(&self, request: InvitationRequest) -> Result<Value, Refusal> {
+        let InvitationRequest { group, code } = request;
+        check_name("group", GroupId::new(&group))?;
+        // In a URL these would name another route, even if percent-encoded.
+        if matches!(code.as_str(), "" | "." | "..") {
+            return Ok(Value::Null);
+        }
+        let path = format!("{}/invitations/{}", group_path(&group), segment(&code));
+        let invalid = [Code::Forbidden, Code::GroupUnknown, Code::InvalidField];
+        match self.api.get(&path).await {
+            Err(error) if invalid.contains(&error.code) => Ok(Value::Null),
+            preview => Ok(preview?),
+        }
     }
 
     /// `POST /member-list`: lets all members of a group list its members and see which are online.

@@ -2,16 +2,18 @@
 import type { Entry } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { Users } from 'lucide-react';
-import { type KeyboardEvent, type ReactElement, useEffect, useMemo, useState } from 'react';
+import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useMemo, useState } from 'react';
 import { isEveryone, matchNames, mentionsIn, normalizeAtSigns, WORD } from '../content/mentions.ts';
 import { isSameName } from '../format.ts';
 import { directoryOf, PROFILES_MAX, recentSenders } from '../people/directory.ts';
+import { SEARCH_DEBOUNCE_MS, useMemberSearch } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
+import type { ConversationId } from '../site.ts';
 import { useStore } from '../state/store.ts';
+import { useLoad } from '../ui/useLoad.ts';
 
 const SUGGESTIONS_MAX = 8;
 const SENDERS_MAX = 100;
-const LOOKUP_DEBOUNCE_MS = 200;
 export const LIST_ID = 'suggestions';
 
 export interface Completion {
@@ -23,7 +25,7 @@ export interface Completion {
 }
 
 interface Options {
-  group: string;
+  conversation: ConversationId;
   messages: readonly Entry[];
   /** The text before the caret. */
   before: string;
@@ -32,7 +34,7 @@ interface Options {
   replace: (from: number, text: string) => void;
 }
 
-export function useCompletion({ group, messages, before, mayMentionAll, replace }: Options): Completion {
+export function useCompletion({ conversation: { group, channel }, messages, before, mayMentionAll, replace }: Options): Completion {
   const client = useClient();
   const directory = directoryOf(client, group);
   const names = useStore(directory.names);
@@ -50,14 +52,29 @@ export function useCompletion({ group, messages, before, mayMentionAll, replace 
     else setDismissedAt(-1);
   }, [directory, isActive]);
   useEffect(() => {
-    const timer = query ? setTimeout(() => directory.lookUp(`@${query}`), LOOKUP_DEBOUNCE_MS) : undefined;
+    const timer = query ? setTimeout(() => directory.lookUp(`@${query}`), SEARCH_DEBOUNCE_MS) : undefined;
     return () => clearTimeout(timer);
   }, [directory, query]);
 
+  const privateChannel = client.list.get(group, channel)?.private ? channel : undefined;
+  // One more than is shown, because the user may be among them.
+  const search = useMemberSearch(group, privateChannel, dismissedAt === start ? '' : (query ?? ''), SUGGESTIONS_MAX + 1);
+  useEffect(() => directory.add(search.users), [directory, search.users]);
+  const readInsiders = useCallback(
+    async () => (isActive && privateChannel ? (await client.members(group, { channel: privateChannel })).members.map(({ user }) => user) : undefined),
+    [client, group, privateChannel, isActive],
+  );
+  const insiders = useLoad(readInsiders).data;
+  useEffect(() => directory.add(insiders ?? []), [directory, insiders]);
+  // The cluster ignores a final space, but after a whole name Enter must send the message.
+  const found = search.status === 'done' && query === query?.trimEnd() ? search.users : [];
+
   const profiles = useProfiles(isActive ? names.slice(0, PROFILES_MAX) : []).data;
   const needle = query?.toLowerCase() ?? '';
-  const matches = (user: string): boolean => [user, profiles?.get(user)?.displayName ?? ''].some((name) => ` ${name.toLowerCase()}`.includes(` ${needle}`));
-  const people = (): string[] => names.filter((user) => user !== client.user && !isEveryone(user));
+  const matches = (user: string): boolean =>
+    found.includes(user) || [user, profiles?.get(user)?.displayName ?? ''].some((name) => ` ${name.toLowerCase()}`.includes(` ${needle}`));
+  const known = privateChannel ? [...(insiders ?? []), ...senders] : names;
+  const people = (): string[] => [...new Set([...known, ...search.users])].filter((user) => user !== client.user && !isEveryone(user));
   const candidates = isActive && dismissedAt !== start ? [...people(), ...(mayMentionAll ? ['everyone'] : [])] : [];
   // A name that is typed in full comes first, then those who have written. Alphabetical otherwise, so that the list holds still while others write.
   const rank = (user: string): number => (user === query ? 0 : senders.includes(user) ? 1 : 2);

@@ -41,7 +41,7 @@ export function TextBox({ conversation, access, label, textareaRef, messages, te
   const [caret, setCaret] = useState(0);
   const trackCaret = (event: SyntheticEvent<HTMLTextAreaElement>): void => setCaret(event.currentTarget.selectionEnd);
   const completion = useCompletion({
-    group: conversation.group,
+    conversation,
     messages,
     before: text.slice(0, caret),
     mayMentionAll: access.permissions.includes('mention_all'),

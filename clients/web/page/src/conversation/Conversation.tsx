@@ -34,7 +34,7 @@ const TYPISTS_SHOWN = 3;
 const firstView = route.get();
 const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNavigationTiming | undefined)?.type === 'reload';
 /** The address still names a message that the user may have scrolled away from long before the reload. */
-const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' ? firstView.message : undefined;
+const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' && 'message' in firstView ? firstView.message : undefined;
 
 type Props = ConversationId & Record<'thread' | 'message', Position | undefined>;
 

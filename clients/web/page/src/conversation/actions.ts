@@ -21,7 +21,6 @@ export interface MessageScope extends Scope {
   /** `undefined` if the group allows all. */
   allowedReactions: readonly string[] | undefined;
   focusComposer: () => void;
-  refreshAccess: () => void;
 }
 
 const isOwn = (entry: Entry, client: Client): boolean => entry.senderNumber === client.userNumber && entry.senderNumber !== 0n;

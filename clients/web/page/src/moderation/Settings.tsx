@@ -1,11 +1,12 @@
-// The moderators' menu items, and the settings that only the back end can change: slow mode, the join policy and a member's role.
+// The moderators' menu items, and their settings: the join policy, and through the back end slow mode and a member's role.
 import type { Client } from '@throng/client';
-import { Ban, DoorClosed, Flag, Timer, Trash2 } from 'lucide-react';
+import { Ban, DoorClosed, Flag, Timer, Trash2, UserPlus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { plural } from '../format.ts';
+import { InvitationsDialog, LOCKED } from '../people/Invitations.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
 import { leaveView } from '../sidebar/channelActions.ts';
-import { deleteChannel, joinPolicy, MODERATOR, setModerator, slowMode } from '../site.ts';
+import { AppError, deleteChannel, MODERATOR, setModerator, slowMode } from '../site.ts';
 import { Choices, confirm, FormDialog, Loading } from '../ui/Form.tsx';
 import type { MenuItems } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
@@ -59,8 +60,12 @@ export function moderationActions(client: Client, { conversation, permissions }:
     openSetting({
       title: 'Who can join',
       legend: 'This applies to the whole group. Its members stay.',
-      load: async () => [(await joinPolicy(user, group)).join, { open: 'Anybody who is not banned', closed: 'Nobody' }],
-      save: (join) => joinPolicy(user, group, join),
+      async load() {
+        const { closed, locked } = await client.joinPolicy(group);
+        if (locked) throw new AppError(LOCKED);
+        return [closed ? 'closed' : 'open', { closed: 'Only people with an invitation link', open: 'Anybody who is not banned' }];
+      },
+      save: (join) => client.setJoinPolicy(group, join === 'closed'),
     });
   const remove = (): void =>
     confirm(
@@ -79,6 +84,7 @@ export function moderationActions(client: Client, { conversation, permissions }:
     permissions.includes('kick') && { label: 'Bans', icon: Ban, run: () => openOverlay(<BansDialog group={group} />) },
     mayManage && { label: 'Slow mode', icon: Timer, run: editSlowMode },
     mayManage && { label: 'Who can join', icon: DoorClosed, run: editJoinPolicy },
+    permissions.includes('invite') && { label: 'Invite people', icon: UserPlus, run: () => openOverlay(<InvitationsDialog group={group} />) },
     mayManage && !isLast && { label: 'Delete channel', icon: Trash2, isDangerous: true, run: remove },
   ];
 }

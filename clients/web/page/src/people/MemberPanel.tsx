@@ -16,7 +16,7 @@ import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 import { PROFILES_MAX, recentSenders } from './directory.ts';
-import { memberChanges, notifyMemberChange, useMemberCount, useOnline } from './members.ts';
+import { type MemberSearch, memberChanges, notifyMemberChange, useMemberCount, useMemberSearch, useOnline } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
 import { PeopleField, resolveNames } from './PeopleField.tsx';
 import { openPerson, type Scope } from './PersonCard.tsx';
@@ -26,13 +26,19 @@ const ROW_PX = 44;
 const RECENT_MAX = 20;
 /** In a hot channel the recent senders change all the time, and each change costs a request. */
 const RECENT_EVERY_MS = 5_000;
-/** The senders, and the users on screen, among whom a search looks. */
+/** The matches from the cluster, and the senders and the users on screen among whom the page searches too. */
 const SEARCHED_MAX = 100;
 /** Up to this size, the list reloads when the number of members changes. A longer one would lose its pages. */
 const LIVE_MEMBERS_MAX = 100;
 
-/** The members whose names contain `query`, and the panel's title. */
-function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boolean, query: string): MemberList & { users: string[]; title: string } {
+interface FilteredMembers extends MemberList {
+  users: string[];
+  title: string;
+  search: MemberSearch;
+}
+
+/** The known members whose names contain `query`, then those that the cluster finds, and the panel's title. */
+function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boolean, query: string): FilteredMembers {
   const client = useClient();
   const list = useMembers(group, isPrivate ? channel : undefined);
   const { members, hasMore, reload } = list;
@@ -51,19 +57,31 @@ function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boole
   const lookup = isPrivate || count === undefined ? '' : [...new Set(candidates)].sort().join('\n');
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
   const active = useLoad(useCallback(async () => (lookup ? client.findMembers(group, lookup.split('\n')) : []), [client, group, lookup, count])).data ?? [];
-  const all = [...new Set([...active, ...members].map(({ user }) => user))];
+  const search = useMemberSearch(group, isPrivate ? channel : undefined, query, SEARCHED_MAX);
+  const found = search.status === 'done' ? search.users : [];
+  // Without the permission to list members, only senders are known.
+  const others = list.error && query ? senders : search.users;
+  const all = [...new Set([...[...active, ...members].map(({ user }) => user), ...others])];
   const profiles = useProfiles(query ? all.slice(0, PROFILES_MAX) : []).data;
-  const users = all.filter((user) => shown.includes(user) || hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
+  const users = all.filter((user) => found.includes(user) || shown.includes(user) || hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
   // The `count` of a private channel's page is that of the whole group.
   const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(count ?? 0, 'member');
-  return { ...list, users, title: count === undefined ? 'Members' : total };
+  return { ...list, users, search, title: count === undefined ? 'Members' : total };
+}
+
+function noteOn({ status, incomplete }: MemberSearch, matches: number, hasMore: boolean): string | undefined {
+  if (status === 'done' && incomplete) return 'Other members may match too. Type more of the name.';
+  if (matches > 0) return undefined;
+  if (status === 'pending') return 'Searching…';
+  return status === 'failed' && hasMore ? 'Type the full user name to search the whole group.' : 'No member has this name.';
 }
 
 export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
   const client = useClient();
   const [filter, setFilter] = useState('');
   const query = filter.trim().replace(/^[@＠]/, '');
-  const { users, title, members, hasMore, error, loadMore } = useFilteredMembers(scope.conversation, isPrivate, query);
+  const { users, title, search, members, hasMore, error, loadMore } = useFilteredMembers(scope.conversation, isPrivate, query);
+  const note = query && !error && noteOn(search, users.length, hasMore);
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });
   const online = useOnline(
@@ -108,7 +126,7 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
             );
           })}
         </ul>
-        {query && users.length === 0 && <p className="empty">{hasMore ? 'Type the full user name to search the whole group.' : 'No member has this name.'}</p>}
+        {note && <p className="empty">{note}</p>}
         {error && <p className="empty">{error.code === 'forbidden' ? 'This group does not show its members.' : describe(error)}</p>}
         {error?.code === 'forbidden' && scope.permissions.includes('manage') && (
           <button type="button" className="button" onClick={() => allowMemberList(scope.conversation.group).then(notifyMemberChange, showError)}>

@@ -1,7 +1,7 @@
 // The popover of a user: who it is, a direct chat, and moderation.
 import type { Client, Permission } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { Ban, LockKeyhole, MessageCircle, MicOff, Pencil, Shield, UserMinus } from 'lucide-react';
+import { Ban, Crown, LockKeyhole, MessageCircle, MicOff, Pencil, Shield, UserMinus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
 import { BanDialog, ReasonField } from '../moderation/Bans.tsx';
@@ -25,6 +25,8 @@ const MUTES = { 5: '5 minutes', 60: '1 hour', 1440: '1 day', 10080: '1 week', en
 export interface Scope {
   conversation: ConversationId;
   permissions: readonly Permission[];
+  /** Reads the permissions again. */
+  refreshAccess: () => void;
 }
 
 export function openPerson(anchor: DOMRect, user: string, scope: Scope): void {
@@ -55,16 +57,28 @@ const moderated = (user: string, action: Promise<unknown>): Promise<unknown> =>
     .catch(explain('not_member', `${user} is not a member of this group.`))
     .catch(explain('forbidden', 'The creator of the group and other moderators cannot be kicked or muted.'));
 
-function actionsOn(client: Client, user: string, { conversation, permissions }: Scope): MenuItems {
+function actionsOn(client: Client, user: string, { conversation, permissions, refreshAccess }: Scope): MenuItems {
   const { group, channel } = conversation;
   const kick = (fields: Fields): Promise<void> => moderated(user, client.kick(group, user, { reason: fields('reason') })).then(notifyMemberChange);
   const remove = (): Promise<void> => changeAccess(client.user, conversation, [], [user]).then(notifyMemberChange);
+  const handOver = async (): Promise<void> => {
+    await client.handOver(group, user).catch(explain('not_member', `${user} is not a member of this group.`));
+    refreshAccess();
+    showNotice(`${user} now has the creator’s rights.`);
+  };
   const row = client.list.get(group, channel);
   // Rights do not name the creator, who has all permissions. Moderators lack this one, and the back end checks.
   const isCreator = permissions.includes('modify_others') && permissions.includes('manage');
   return [
     row?.peer !== user && user !== ERASED_USER && { label: 'Message', icon: MessageCircle, run: () => startChat(client, user) },
     isCreator && user !== ERASED_USER && { label: 'Change role', icon: Shield, run: () => editRole(client, group, user) },
+    isCreator &&
+      user !== ERASED_USER && {
+        label: 'Hand over the group',
+        icon: Crown,
+        run: () =>
+          confirm(`Hand the group over to ${user}?`, 'They get your rights as its creator, and you stay as an ordinary member.', 'Hand over', handOver),
+      },
     permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
     row?.private === true && {
       label: 'Remove from channel',

@@ -1,4 +1,4 @@
-// The size of a group, and its online members. The cluster announces changes of neither.
+// The size of a group, its online members, and the search for members. The cluster announces no changes of these.
 import type { ThrongError } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect, useState } from 'react';
@@ -12,6 +12,7 @@ const RECOUNT_LARGE_MS = 30_000;
 const ONLINE_EVERY_MS = 30_000;
 /** Scrolling changes the users on screen with every frame. */
 const ONLINE_SCROLL_MS = 1_000;
+export const SEARCH_DEBOUNCE_MS = 200;
 
 /** Counts the user's own changes to memberships. Member lists and counts reload on this signal. */
 export const memberChanges = new Store(0);
@@ -79,4 +80,38 @@ export function useOnline(group: string, users: string[]): ReadonlySet<string> {
     };
   }, [client, group, usersKey, isRefused]);
   return online;
+}
+
+export interface MemberSearch {
+  /** The last answer. It stays while the next one is pending, for the caller to filter. */
+  users: readonly string[];
+  incomplete: boolean;
+  /** A search fails without the permission `list_members`, and on an older cluster. */
+  status: 'pending' | 'done' | 'failed';
+}
+
+const NO_MATCHES = { users: [], incomplete: false };
+
+/** Searches a whole group, or a private channel of it, once the user pauses in typing. */
+export function useMemberSearch(group: string, channel: string | undefined, prefix: string, limit: number): MemberSearch {
+  const client = useClient();
+  const changes = useStore(memberChanges);
+  const [answer, setAnswer] = useState<MemberSearch & { prefix: string }>();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals other members
+  useEffect(() => {
+    if (!prefix) return setAnswer(undefined);
+    // An aborted call rejects at once, so no answer to an earlier prefix arrives.
+    const abort = new AbortController();
+    const search = (): Promise<unknown> =>
+      client.searchMembers(group, prefix, { channel, limit, signal: abort.signal }).then(
+        ({ members, incomplete }) => setAnswer({ prefix, users: members.map(({ user }) => user), incomplete, status: 'done' }),
+        () => abort.signal.aborted || setAnswer({ prefix, ...NO_MATCHES, status: 'failed' }),
+      );
+    const timer = setTimeout(search, SEARCH_DEBOUNCE_MS);
+    return () => {
+      clearTimeout(timer);
+      abort.abort();
+    };
+  }, [client, group, channel, prefix, limit, changes]);
+  return answer?.prefix === prefix ? answer : { ...NO_MATCHES, ...(prefix && answer), status: 'pending' };
 }

@@ -1,5 +1,5 @@
 // Dialogs to find, create and leave groups, channels and direct chats.
-import type { Client } from '@throng/client';
+import type { Client, ThrongError } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
 import { describe, explain, explainJoin } from '../errors.ts';
@@ -18,6 +18,7 @@ import { leaveView } from './channelActions.ts';
 
 const FIRST_CHANNEL = 'general';
 const GROUP_EXISTS = 'A group with this name exists already.';
+const NO_OPEN_GROUP = 'No open group has this name. You need an invitation link to join a private one.';
 
 export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
   const { permissions, roles } = await client.rights(group);
@@ -30,10 +31,15 @@ export async function leaveGroup(client: Client, group: string, title: string): 
   });
 }
 
-async function openGroup(client: Client, group: string): Promise<void> {
+/** The channel in which a group opens, if it has any. */
+export async function firstChannel(client: Client, group: string): Promise<string | undefined> {
   const channels = await client.groupChannels(group);
-  const first = channels.find((info) => info.isDefault) ?? channels.find((info) => info.channel === FIRST_CHANNEL) ?? channels[0];
-  if (first) navigate({ group, channel: first.channel });
+  return (channels.find((info) => info.isDefault) ?? channels.find((info) => info.channel === FIRST_CHANNEL) ?? channels[0])?.channel;
+}
+
+async function openGroup(client: Client, group: string): Promise<void> {
+  const channel = await firstChannel(client, group);
+  if (channel) navigate({ group, channel });
   else openOverlay(<CreateChannel group={group} />);
 }
 
@@ -83,7 +89,7 @@ export function BrowseGroups(): ReactElement {
         })}
       </ul>
       <p className="empty">
-        {shown ? (open?.more ? 'There are more groups than this list can show.' : shown.length === 0 && 'No group has this name.') : !error && 'Loading…'}
+        {shown ? (open?.more ? 'There are more groups than this list can show.' : shown.length === 0 && NO_OPEN_GROUP) : !error && 'Loading…'}
       </p>
       <p className="form-error" role="alert">
         {failure || error}
@@ -112,14 +118,23 @@ export function CreateGroup(): ReactElement {
     const [group, topic] = [checkName(fields('name')), fields('topic').trim()];
     if (group !== attempted.current && (await isTaken(client, group))) throw new AppError(GROUP_EXISTS);
     attempted.current = group;
-    await client.createGroup(group).catch(explain('already_exists', GROUP_EXISTS));
+    const closed = fields('private') !== '';
+    await client
+      .createGroup(group, { closed })
+      // A cluster without private groups still creates open ones.
+      .catch((error: ThrongError) => (!closed && error.code === 'not_supported' ? client.createGroup(group) : Promise.reject(error)))
+      .catch(explain('already_exists', GROUP_EXISTS));
     await Promise.all([client.createChannel(group, FIRST_CHANNEL), allowMemberList(group), topic && client.setGroupProfile(group, { topic })]);
     navigate({ group, channel: FIRST_CHANNEL });
   };
   return (
     <FormDialog title="Create a group" action="Create" submit={create}>
-      <Field label="Name" name="name" hint="Anybody can find and join it. You will be its moderator." required />
+      <Field label="Name" name="name" hint="You will be its moderator." required />
       <Field label="Description (optional)" name="topic" maxLength={TOPIC_CHARS_MAX} />
+      <label className="check">
+        <input type="checkbox" name="private" defaultChecked />
+        Private: only for people with an invitation link
+      </label>
     </FormDialog>
   );
 }

@@ -2,7 +2,7 @@
 
 import type { Entry, LastMessage, Listed } from '@throng/client';
 import { useClient, useThreadList } from '@throng/client/react';
-import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, MessagesSquare, Plus } from 'lucide-react';
+import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, MessagesSquare, Plus, UserPlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
 import { drafts } from '../composer/drafts.ts';
 import { Summary } from '../content/Excerpt.tsx';
@@ -10,6 +10,7 @@ import { briefTimeOf, labelOf, plural } from '../format.ts';
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
 import { badgeOf, levelOf } from '../notifications/levels.ts';
 import { localMutes } from '../notifications/mutes.ts';
+import { InvitationsDialog } from '../people/Invitations.tsx';
 import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import { useIsMuted } from '../state/muted.ts';
@@ -64,7 +65,8 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
     openMenu(anchorOf(event), 'Group actions', [
       mayCreate && { label: 'Create a channel', icon: Plus, run: create },
       { label: 'Notifications', icon: Bell, run: () => group && openLevelDialog({ group, title }) },
-      first !== undefined && { label: 'Copy invite link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
+      { label: 'Invite people', icon: UserPlus, run: () => group && openOverlay(<InvitationsDialog group={group} />) },
+      first !== undefined && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
       { label: 'Leave group', icon: LogOut, isDangerous: true, run: () => group && leaveGroup(client, group, title) },
     ]);
   };

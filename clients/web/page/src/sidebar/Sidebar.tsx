@@ -35,7 +35,7 @@ export function Sidebar(): ReactElement {
   const isTruncated = useIsListTruncated();
   const isPartial = useIsListPartial();
   const view = useStore(route);
-  const openKey = typeof view === 'object' ? keyOf(view) : undefined;
+  const openKey = typeof view === 'object' && 'channel' in view ? keyOf(view) : undefined;
   const [filter, setFilter] = useState('');
   const [collapsedStore] = useState(() => persisted(localStorage, `${storeName()}\ncollapsed`, stringsOf));
   const collapsed = useStore(collapsedStore);

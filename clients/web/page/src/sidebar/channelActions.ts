@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000;
 /** Leaves the view if it shows the given group, or the given channel of it. */
 export function leaveView(group: string, channel?: string): void {
   const view = route.get();
-  if (typeof view === 'object' && view.group === group && (channel ?? view.channel) === view.channel) navigate('home');
+  if (typeof view === 'object' && 'channel' in view && view.group === group && (channel ?? view.channel) === view.channel) navigate('home');
 }
 
 async function markLastUnread(client: Client, { group, channel }: Listed): Promise<void> {

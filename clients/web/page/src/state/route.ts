@@ -1,5 +1,6 @@
 // The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/threads` or `#KEY/group/channel`.
 // A channel may be followed by `/thread/epoch-seq`, and by `/epoch-seq` for a message.
+// An invitation is `#KEY/group/invitation=code`; in a channel's name, `=` is escaped. Browsers send no fragment to a server, so no log has the code.
 import type { Entry, Position, UserThread } from '@throng/client';
 import { isName } from '../format.ts';
 import { type ConversationId, key } from '../site.ts';
@@ -16,6 +17,7 @@ function positionOf(part = ''): Position | undefined {
 function parse(): Route {
   try {
     const [, group = '', channel = '', ...rest] = location.hash.split('/').map(decodeURIComponent);
+    if (isName(group) && location.hash.split('/')[2]?.startsWith('invitation=')) return { group, code: channel.replace('invitation=', '') };
     if (!isName(group) || !isName(channel)) return group === 'mentions' || group === 'threads' ? group : 'home';
     if (rest[0] === 'thread') return { group, channel, thread: positionOf(rest[1]), message: positionOf(rest[2]) };
     return { group, channel, message: positionOf(rest[0]) };
