@@ -13,7 +13,9 @@ mod exercise;
 mod files;
 mod import;
 mod inbox;
+mod invitations;
 mod moderation;
+mod names;
 mod notifications;
 mod profiles;
 mod push;
@@ -87,6 +89,8 @@ fn samples(version: u16) -> Samples {
     events::add(&mut samples);
     event_stream::add(&mut samples);
     suspensions::add(&mut samples);
+    invitations::add(&mut samples);
+    names::add(&mut samples);
     samples
 }
 

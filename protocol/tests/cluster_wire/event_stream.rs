@@ -167,6 +167,11 @@ fn subjects() -> Vec<EventSubject> {
             number: NUMBER,
             until_ms: NOW_MS,
         },
+        EventSubject::Profile {
+            user: user(),
+            number: NUMBER,
+            profile: Box::new(super::profiles::profile().applied_to(&Default::default())),
+        },
     ]
 }
 

@@ -15,10 +15,15 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     read_receipts: Some(false),
     search: Some(false),
     report_evidence_s: None,
+    private_groups: None,
 };
 const WITH_EVIDENCE: AppSettingsUpdate = AppSettingsUpdate {
     report_evidence_s: Some(Some(300)),
     ..SETTINGS
+};
+const WITH_PRIVATE_GROUPS: AppSettingsUpdate = AppSettingsUpdate {
+    private_groups: Some(true),
+    ..WITH_EVIDENCE
 };
 
 pub fn add(samples: &mut Samples) {
@@ -26,7 +31,7 @@ pub fn add(samples: &mut Samples) {
     samples.answers(replies(), |reply| Ok(Reply::Profile(reply)));
 }
 
-fn profile() -> UserProfileUpdate {
+pub fn profile() -> UserProfileUpdate {
     UserProfileUpdate {
         display_name: Some("Ann".to_owned()),
         avatar_url: Some("https://a.example/".to_owned()),
@@ -94,6 +99,10 @@ fn requests() -> Vec<ProfileRequest> {
             app: app(),
             update: WITH_EVIDENCE,
         },
+        ProfileRequest::SetSettings {
+            app: app(),
+            update: WITH_PRIVATE_GROUPS,
+        },
     ]
 }
 
@@ -116,6 +125,6 @@ fn replies() -> Vec<ProfileReply> {
             through: 300,
             marks: vec![7, u64::MAX],
         }),
-        ProfileReply::Settings(WITH_EVIDENCE.applied_to(AppSettings::default())),
+        ProfileReply::Settings(WITH_PRIVATE_GROUPS.applied_to(AppSettings::default())),
     ]
 }

@@ -92,6 +92,8 @@ pub fn add(samples: &mut Samples) {
         vec![events::EventsReply::Ahead.into()],
         vec![super::reports::reply(), Reply::Anchor(POSITION)],
         vec![suspensions::SuspensionReply::Set(true).into()],
+        vec![invitations::InvitationReply::List(Vec::new()).into()],
+        vec![names::NamesReply::DisplayNames(Vec::new()).into()],
         vec![super::receipts::reply(
             receipts::ReceiptsReply::Blocks(Vec::new()),
         )],
@@ -293,6 +295,7 @@ fn management() -> Vec<Reply> {
             default_channel: Some(channel()),
             limits: limits(),
             closed: true,
+            accepts_invitations: true,
             list_interval_s: 30,
             presence_visible: true,
             allowed_reactions: Some(vec![super::reactions::name()]),

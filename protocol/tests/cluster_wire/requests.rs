@@ -14,16 +14,21 @@ pub fn add(samples: &mut Samples) {
     let of_node = |request| Request::Node(NodeRequest::Nodes(request));
     samples.requests(meta(), Request::Meta);
     apps(samples);
-    samples.requests([groups(), delivery_and_presence()].concat(), of_group);
+    let groups = [groups(), delivery_and_presence(), super::invitations::of_groups()];
+    samples.requests(groups.concat(), of_group);
     samples.requests(member_queries(), |query| {
         of_group(GroupRequest::ListMembers { by: NUMBER, query })
     });
     samples.requests(access_questions(), |question| {
         of_group(GroupRequest::ReadAccess { question })
     });
-    samples.requests([fences(), access_changes(), noted_fences()].concat(), |request| {
-        request.for_group(&app(), &group())
-    });
+    let fences = [
+        fences(),
+        access_changes(),
+        noted_fences(),
+        super::invitations::fences(),
+    ];
+    samples.requests(fences.concat(), |request| request.for_group(&app(), &group()));
     samples.requests(channels(), |request| request.for_channel(SHARD, CHANNEL));
     samples.requests([writes(), shard_reads(), noted_changes()].concat(), |request| {
         request.to(SHARD)

@@ -55,7 +55,7 @@ pub fn all(shard: &MapView, mut start: EventStart, filter: &EventFilter, limit: 
     }
 }
 
-fn describe(event: &Event) -> String {
+pub fn describe(event: &Event) -> String {
     let subject = match &event.subject {
         EventSubject::Message(event) => format!("{} {} of {}", event.channel, event.seq, event.target),
         EventSubject::Member { user, roles, .. } => roles
@@ -66,6 +66,7 @@ fn describe(event: &Event) -> String {
         }
         EventSubject::User(number) => number.to_string(),
         EventSubject::Suspension { user, .. } => user.to_string(),
+        EventSubject::Profile { user, profile, .. } => format!("{user} {}", profile.display_name),
         EventSubject::Report { message, .. } | EventSubject::Reaction { message, .. } => {
             format!("{} {}", message.channel, message.target)
         }

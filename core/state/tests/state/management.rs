@@ -82,7 +82,8 @@ fn ranges_are_used_up_in_the_order_they_were_added() {
 fn a_batch_registers_all_of_its_users_or_none() {
     let batch = |names: &[u64]| {
         let users = names.iter().copied().map(user).collect();
-        Command::Management(ManagementCommand::RegisterUsers { app: app(), users })
+        let (app, terms) = (app(), Vec::new());
+        Command::Management(ManagementCommand::RegisterUsers { app, users, terms })
     };
     let numbers = |numbers: &[u64]| Reply::Users(numbers.iter().copied().map(UserNumber).collect());
     let mut shard = management();

@@ -40,6 +40,7 @@ pub fn set_profile(number: u64, display_name: Option<&str>, data: Option<&str>) 
             avatar_url: None,
             data: data.map(str::to_owned),
         },
+        terms: display_name.map(|name| vec![name.to_lowercase()]),
     }))
 }
 

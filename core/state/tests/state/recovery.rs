@@ -36,7 +36,7 @@ fn scan(shard: &mut MapView, scan: Scan) {
 }
 
 /// The first recovery of a shard has the tick [`TICK`].
-fn recover(shard: &mut MapView, id: ShardId) {
+pub fn recover(shard: &mut MapView, id: ShardId) {
     let map = ClusterMap::initial(Vec::new(), (3, 1, 3), 1);
     let previous = recovery::progress(shard).expect("readable");
     for effect in recovery::begin(&map, id, shard.plane, previous.tick + TICK, previous) {

@@ -533,6 +533,8 @@ pub fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
         since: 1,
         limits: Default::default(),
         closed: false,
+        accepts_invitations: false,
+        creator_since: 0,
         creator_lists_members: false,
         list_interval_s: 0,
         delivery: Default::default(),

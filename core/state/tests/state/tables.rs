@@ -27,9 +27,9 @@ use throng_state::{Reply, query};
 
 use crate::support::*;
 use crate::{
-    apps, bans, capped, changes, devices, direct, events, files, hidden, inbox, moderation,
-    notification_settings, profiles, push_state, rate_limits, reactions, rebuild, reports, suspensions,
-    threads,
+    apps, bans, capped, changes, devices, direct, events, files, hidden, inbox, invitations, moderation,
+    names, notification_settings, profiles, push_state, rate_limits, reactions, rebuild, reports,
+    suspensions, threads,
 };
 
 /// The users, with numbers that no record contains by chance.
@@ -130,6 +130,8 @@ impl Cluster {
             set_heading(Some("a"), None, Some("title"), None),
             set_notify_default(None, None, Some(NotifyLevel::None)),
             profiles::set_profile(ANN, Some("Ann"), None),
+            names::without_terms(profiles::set_profile(BOB, Some("Bob"), None)),
+            invitations::invite(1, Some(ANN), 0),
             bans::ban_at(NOW, bans::terms(&[8], Some(ANN))),
             direct::open([ANN, BOB]),
             direct::set_block([ANN, BOB], true),

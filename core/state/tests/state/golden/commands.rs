@@ -123,6 +123,8 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetPresence { .. } => "set presence",
         ManagementCommand::Remove(_) => "remove",
         ManagementCommand::AnnounceSuspension(_) => "announce suspension",
+        ManagementCommand::Joins(command) => super::invitations::name(&command.change),
+        ManagementCommand::IndexNames(_) => "index names",
         ManagementCommand::Bans(command) => super::bans::name(command),
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
@@ -194,6 +196,8 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
     let commands = commands.chain(super::bans::commands());
     let commands = commands.chain(super::suspensions::commands());
+    let commands = commands.chain(super::invitations::commands());
+    let commands = commands.chain([super::names::command()]);
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
@@ -280,6 +284,7 @@ fn of_groups() -> [ManagementCommand; 10] {
         ManagementCommand::RegisterUsers {
             app: app.clone(),
             users: vec![user(1), user(2)],
+            terms: vec!["one".to_owned(), "two".to_owned()],
         },
         ManagementCommand::RegisterUser {
             app: app.clone(),

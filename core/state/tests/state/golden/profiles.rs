@@ -20,6 +20,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     read_receipts: Some(true),
     search: Some(true),
     report_evidence_s: Some(Some(300)),
+    private_groups: Some(true),
 };
 
 fn profile() -> UserProfileUpdate {
@@ -48,6 +49,7 @@ pub fn commands() -> Vec<Command> {
             user: user(5),
             number: UserNumber(300),
             update: profile(),
+            terms: Some(vec!["ann".to_owned()]),
         })),
         Command::Management(ManagementCommand::SetHeading(SetDisplayInfo {
             app: app(),

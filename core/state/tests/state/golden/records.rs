@@ -101,6 +101,8 @@ fn samples() -> Vec<Sample> {
     all.extend(of_fences());
     all.extend(super::bans::records());
     all.extend(super::suspensions::records());
+    all.push(super::invitations::record());
+    all.extend(super::names::records());
     all.push(super::capped::record());
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());
@@ -200,6 +202,8 @@ fn of_groups() -> Vec<Sample> {
             epoch: Epoch(2),
             limits: values::limits(),
             closed: true,
+            accepts_invitations: true,
+            creator_since: 13,
             creator_lists_members: true,
             list_interval_s: 30,
             delivery: values::delivery(),
