@@ -78,7 +78,7 @@ fn ctl_api_needs_no_explicit_key(cluster: &Cluster) {
         "ann"
     );
     let enabled = json!({"clients_set_profiles": true, "clients_set_titles": true, "notification_level": null, "direct_chats": true,
-        "events": false, "read_receipts": true, "search": true, "report_evidence_seconds": 2_592_000});
+        "events": false, "read_receipts": true, "search": true, "report_evidence_seconds": 2_592_000, "private_groups": false});
     assert_eq!(cluster.get("settings"), enabled, "under `up`");
     let refused = cluster.ctl("api GET /v1/groups/nowhere").exits(1);
     assert_eq!(refused.json()["error"]["name"], "group_unknown");

@@ -15,6 +15,7 @@ mod document;
 mod events;
 mod http;
 mod import;
+mod invitations;
 mod moderation;
 mod notifications;
 mod paging;

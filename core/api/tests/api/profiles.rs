@@ -1,7 +1,8 @@
-//! Profiles, titles and app settings.
+//! Profiles, the search by name, titles and app settings.
 
 use serde_json::{Value, json};
 
+use crate::events::recording;
 use crate::support::World;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,6 +78,78 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_name_is_an_event_and_is_found_among_members_and_users() {
+    let world = recording().await;
+    world.town().await;
+    let (members, users) = ("/v1/groups/town/member-search?prefix=", "/v1/user-search?prefix=");
+    let (path, name) = ("/v1/users/eve/profile", json!({"display_name": "Eve Böll"}));
+    let eve = world.patch(path, name.clone()).await;
+    world.patch(path, name).await;
+    let events = world
+        .get("/v1/events?since=oldest&types=user.profile_changed")
+        .await;
+    let data = events["events"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|event| &event["data"]);
+    assert_eq!(Vec::from_iter(data), [&eve]);
+
+    world
+        .put("/v1/groups/town/roles/mod", json!({"permissions": []}))
+        .await;
+    world
+        .put("/v1/groups/town/members/eve/roles", json!({"roles": ["mod"]}))
+        .await;
+    let mut found = json!({"user": "eve", "user_number": eve["user_number"], "display_name": "Eve Böll"});
+    assert_eq!(
+        world.get(&format!("{users}BOL")).await,
+        json!({"users": [found], "incomplete": false})
+    );
+    found["roles"] = json!(["mod"]);
+    assert_eq!(
+        world.get(&format!("{members}BOL")).await,
+        json!({"members": [found], "incomplete": false})
+    );
+    let first = world.get(&format!("{members}bo&limit=1")).await;
+    let bob = &first["members"][0];
+    assert_eq!(
+        json!([bob["user"], bob["display_name"], first["incomplete"]]),
+        json!(["bob", "", true])
+    );
+    let (_, other) = world
+        .with_key(&world.keys[1], "GET", &format!("{users}bo"), Value::Null)
+        .await;
+    assert_eq!(other["users"], json!([]));
+
+    world
+        .put("/v1/groups/town/channels/den?private=true", Value::Null)
+        .await;
+    world
+        .post(
+            "/v1/groups/town/channels/den/access/members",
+            json!({"users": ["eve"]}),
+        )
+        .await;
+    assert_eq!(
+        world.get(&format!("{members}bo&channel=den")).await["members"],
+        json!([found])
+    );
+    assert_eq!(
+        world
+            .refused("GET", &format!("{members}bo&channel=attic"), Value::Null)
+            .await,
+        (404, 301)
+    );
+    for wrong in ["%20", "bo&limit=0", "bo&limit=101"] {
+        world
+            .invalid("GET", &format!("{members}{wrong}"), Value::Null)
+            .await;
+    }
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn titles_and_settings_are_patched_field_by_field() {
     let world = World::with_town().await;
     for (path, title) in [
@@ -106,7 +179,7 @@ async fn titles_and_settings_are_patched_field_by_field() {
 
     let settings = |profiles, titles| {
         json!({"clients_set_profiles": profiles, "clients_set_titles": titles, "notification_level": null, "direct_chats": false,
-        "events": false, "read_receipts": false, "search": false, "report_evidence_seconds": 2_592_000})
+        "events": false, "read_receipts": false, "search": false, "report_evidence_seconds": 2_592_000, "private_groups": false})
     };
     assert_eq!(
         world.patch("/v1/settings", settings(true, true)).await,

@@ -147,7 +147,20 @@ async fn at_cluster_version_4_only_the_additions_are_refused() {
     refuse("POST", &keys, json!({"set": {"a": "b"}, "lock": true})).await;
     refuse("PATCH", "/v1/settings", json!({"report_evidence_seconds": 0})).await;
     refuse("PUT", "/v1/users/bob/suspension", Value::Null).await;
-    for path in ["/v1/suspensions", "/v1/reports?sender=bob", &report] {
+    refuse("PUT", &role, json!({"permissions": ["invite"]})).await;
+    refuse("PATCH", "/v1/settings", json!({"private_groups": true})).await;
+    refuse("PATCH", TOWN, json!({"creator": "bob"})).await;
+    let [policy, invitations, search] =
+        ["policy", "invitations", "member-search?prefix=b"].map(|path| format!("{TOWN}/{path}"));
+    refuse("PUT", &policy, json!({"join": "closed", "invitations": true})).await;
+    refuse("POST", &invitations, Value::Null).await;
+    for path in [
+        "/v1/suspensions",
+        "/v1/reports?sender=bob",
+        &report,
+        &search,
+        "/v1/user-search?prefix=b",
+    ] {
         refuse("GET", path, Value::Null).await;
     }
     for (method, path, body, _) in sanctions() {

@@ -33,6 +33,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{user}" => "bob",
         "{other}" => "eve",
         "{device}" => "phone",
+        "{code}" => "unknown",
         "{scope}" => "user",
         "{reaction}" => "like",
         "{role}" => "mod",
@@ -61,6 +62,7 @@ fn valid_body(operation: &Operation) -> Value {
         "import_messages" => json!({"after": 0, "epoch": 9, "messages": [{"id": "m", "at_ms": UNIX_MS_MIN}]}),
         "expand_message" => json!({"set": {"key": "value"}}),
         "add_members" | "remove_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
+        "accept_invitation" => json!({"user": "bob"}),
         "set_presence_visibility" => json!({"visible": true}),
         "set_receipt_sharing" => json!({"sharing": true}),
         "query_profiles" | "query_presence" => json!({"users": ["bob"]}),
@@ -218,6 +220,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
             let valid = match (operation.id(), field[0].as_str()) {
                 ("update_channel_rate_limits", "message") => json!({"message": {"rate": 1}}),
                 ("update_channel_rate_limits", "slow_mode") => json!({"slow_mode": {"seconds": 1}}),
+                ("put_group", "policy") => json!({"creator": "ann", "policy": {"join": "open"}}),
                 (id, _) if id.ends_with("_rate_limits") => continue,
                 _ => valid_body(&operation),
             };
@@ -271,9 +274,14 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
             if !["list_memberships", "count_unread", "sign_out"].contains(&operation.id()) {
                 values.extend(["", "-1", "0", "0.5", "4000000000", "%FF"]);
             }
+            let needs_prefix = name != "prefix" && operation.path.ends_with("-search");
+            let required = if needs_prefix { "prefix=b&" } else { "" };
             for value in values {
                 let target = match parameter["in"].as_str().unwrap() {
-                    "query" => format!("{}?{name}={value}", path(&operation, "", "")),
+                    "query" => format!("{}?{required}{name}={value}", path(&operation, "", "")),
+                    "path" if !value.is_empty() && needs_prefix => {
+                        format!("{}?{required}", path(&operation, name, value))
+                    }
                     "path" if !value.is_empty() => path(&operation, name, value),
                     _ => continue,
                 };
@@ -282,7 +290,8 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
                     .await;
                 let Some(text) = complaint(&answer) else { continue };
                 refused += 1;
-                if !text.contains(&format!("`{name}`")) && !text.contains(&format!(" {name}: ")) {
+                if !text.contains(&format!("`{name}`")) && !format!(" {text}").contains(&format!(" {name}: "))
+                {
                     unnamed.push(format!("{} {target:.90}: {text}", operation.method));
                 }
             }
