@@ -225,6 +225,7 @@ fn checked(seed: u64) -> Report {
         (19, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::shard_loss::SCENARIO),
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
         (8, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::import::SCENARIO),
+        (5, block) if block % 2 == 1 => Some(scenario::invitations::SCENARIO),
         (9, _) => Some(scenario::reactions::SCENARIO),
         (14, block) if block % 2 == 1 => Some(scenario::suspensions::SCENARIO),
         (14, _) => Some(scenario::bans::SCENARIO),

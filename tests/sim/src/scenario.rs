@@ -1,9 +1,9 @@
 //! Scenarios: each puts its own load on a simulated cluster, and takes measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `bans`, `events`, `hot`, `import`, `inbox`, `lists`, `notifications`, `planes`, `push`, `reactions`,
-//! `scale_out`, `shard_loss` and `suspensions` check safety under the seed's random faults, and `mixed_ages` after its random recoveries.
-//! The drills check the standard invariants in scripted situations.
+//! latencies and jitter. `bans`, `events`, `hot`, `import`, `inbox`, `invitations`, `lists`, `notifications`, `planes`, `push`,
+//! `reactions`, `scale_out`, `shard_loss` and `suspensions` check safety under the seed's random faults, and `mixed_ages` after its random
+//! recoveries. The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -16,6 +16,7 @@ pub(crate) mod events;
 pub(crate) mod hot;
 pub(crate) mod import;
 pub(crate) mod inbox;
+pub(crate) mod invitations;
 mod kit;
 pub(crate) mod lists;
 pub(crate) mod mixed_ages;
@@ -42,6 +43,7 @@ const ALL: &[Scenario] = &[
     hot::SCENARIO,
     import::SCENARIO,
     inbox::SCENARIO,
+    invitations::SCENARIO,
     lists::SCENARIO,
     mixed_ages::SCENARIO,
     noisy_neighbour::SCENARIO,

@@ -68,6 +68,11 @@ fn bans_hold_and_delete_exactly_their_users_messages_under_faults() {
 }
 
 #[test]
+fn a_closed_group_admits_exactly_the_winners_of_its_code_under_faults() {
+    passes("invitations");
+}
+
+#[test]
 fn nothing_of_a_suspended_user_is_stored_under_faults() {
     passes("suspensions");
 }
