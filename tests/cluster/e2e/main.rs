@@ -30,6 +30,7 @@ mod hangup;
 mod history;
 mod import_faults;
 mod inbox;
+mod invitations;
 mod large_groups;
 mod leaders;
 mod limits;

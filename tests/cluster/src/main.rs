@@ -16,8 +16,8 @@ use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 use throng_cluster::{
-    catch_up, cleanup, devices, fallback, files, grey, growth, history, leader_kill, linearizable, migration,
-    operate, phone, planes, pools, raid, sealed_history, shard_loss,
+    catch_up, cleanup, devices, fallback, files, grey, growth, history, invitations, leader_kill,
+    linearizable, member_search, migration, operate, phone, planes, pools, raid, sealed_history, shard_loss,
 };
 
 /// Fault tests with real processes: every acked write must be stored exactly once, and all replicas must agree.
@@ -106,6 +106,10 @@ enum Command {
     Raid(Raid),
     /// Ban raiders across a leader kill, page past deletions, erase evidence and suspend a user; check that only honest content is left
     Cleanup(Cleanup),
+    /// Let 200 users race for a code with 50 uses across a leader kill; check that invalid codes are refused alike
+    Invitations(Common),
+    /// Search members by name on one node; compare the answers with a model, and the import's time with that of 0.2.0
+    MemberSearch(MemberSearch),
     /// Kill each plane of a nine-node cluster under load; check every cell of the table in docs/operate/isolation.md
     Planes(Planes),
     /// Check that a pool stores its app's messages and no others, and that another app survives its loss
@@ -298,6 +302,24 @@ struct Cleanup {
 }
 
 #[derive(Debug, Args)]
+struct MemberSearch {
+    /// Number of members of the largest group
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1_000..))]
+    members: u32,
+    /// Share of the users who have a display name; setting those takes most of the time
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100))]
+    named_percent: u32,
+    /// Timed imports of a fifth of the members, for each build; 0 skips the comparison
+    #[arg(long, default_value_t = 5)]
+    import_rounds: usize,
+    /// The `throng` binary of 0.2.0, in the same profile [default: a cached one of `dist`, built on first use]
+    #[arg(long, value_name = "BINARY")]
+    baseline: Option<PathBuf>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
 struct Devices {
     /// Clients that register and reconnect
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u16).range(1..))]
@@ -428,6 +450,8 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Devices(args) => runtime.block_on(args.run()),
         Command::Raid(args) => runtime.block_on(args.run()),
         Command::Cleanup(args) => runtime.block_on(args.run()),
+        Command::Invitations(common) => runtime.block_on(race_for_code(common)),
+        Command::MemberSearch(args) => runtime.block_on(args.run()),
         Command::Planes(args) => runtime.block_on(args.run()),
         Command::Pools(args) => runtime.block_on(args.run()),
         Command::ShardLoss(args) => runtime.block_on(args.run()),
@@ -465,6 +489,18 @@ async fn migrate(samples: PathBuf, common: Common) -> Result<ExitCode> {
     let (binary, dir) = (common.binary()?, common.dir()?);
     let report = migration::run(&migration::Orders { binary, samples, dir }).await?;
     conclude(&report, common.json, report.violations.is_empty())
+}
+
+async fn race_for_code(common: Common) -> Result<ExitCode> {
+    let orders = invitations::Orders {
+        binary: common.binary()?,
+        racers: 200,
+        uses: 50,
+        seed: common.seed,
+        dir: common.dir()?,
+    };
+    let report = invitations::run(&orders).await?;
+    conclude(&report, common.json, report.holds())
 }
 
 fn regions_orders(
@@ -601,6 +637,22 @@ impl Cleanup {
             dir: self.common.dir()?,
         };
         let report = cleanup::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl MemberSearch {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = member_search::Orders {
+            binary: self.common.binary()?,
+            baseline: self.baseline.map(Binary::new),
+            members: self.members.try_into()?,
+            named_percent: self.named_percent,
+            import_rounds: self.import_rounds,
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = member_search::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
     }
 }

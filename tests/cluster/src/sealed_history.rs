@@ -1,7 +1,6 @@
 //! The costs of a long, sealed history on one core node. docs/develop/testing.md describes the steps and their thresholds.
 
 mod backups;
-mod node;
 mod refills;
 
 use std::collections::BTreeMap;
@@ -18,12 +17,16 @@ use serde_json::{Value, json};
 use throng_harness::api::Api;
 use throng_harness::cluster_file::ClusterFile;
 
-use self::node::Node;
 use crate::backlog::{Backlog, LONG_AGO_MS, Marked};
 use crate::ctl::Ctl;
 use crate::process::{Binary, memory_bytes};
 use crate::progress;
+use crate::single_node::Node;
 use crate::storage::{SEGMENT_BYTES, disk_bytes, evict, until_done};
+
+/// The log is so short that it does not count as history, and segments with removed text are rewritten at once.
+const SETTINGS: &str = "[shards]\nmanagement = 1\nmessage = 1\nsession = 1\n[search]\nengine = 'none'\n\
+                        [storage]\nlog_max_bytes = 1048576\nsegment_purge_seconds = 1\n";
 
 /// A history of 1.4 million messages or more has this many channels. Each gets one deletion, and one message of the erased user.
 const CHANNELS_MAX: u64 = 100;
@@ -86,7 +89,7 @@ struct Run {
 /// Runs the steps on a new node. An error means that it could not be set up.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let dir = orders.dir.join("sealed-history");
-    let (node, ctl) = Node::found(&orders.binary, &dir).await?;
+    let (node, ctl) = Node::found(&orders.binary, &dir, SETTINGS).await?;
     let api = Api::of(&ClusterFile::read(&ctl.cluster)?)?;
     api.call(Method::PUT, "town", json!({"creator": "owner"})).await?;
     let channels = (orders.messages / CHANNEL_MESSAGES_MIN).clamp(2, CHANNELS_MAX) & !1;

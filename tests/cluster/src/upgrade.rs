@@ -4,6 +4,7 @@
 
 mod clients;
 mod finish;
+mod invitations;
 mod killed;
 mod limits;
 mod moderation;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 
 use super::Run;
-use super::node::Node;
+use crate::single_node::Node;
 use crate::storage;
 
 const RESUMED_MAX: f64 = 1.2;

@@ -13,7 +13,7 @@ use throng_protocol::model::ClusterVersion;
 use super::replays::Replays;
 use super::report::{Finish, Report};
 use super::traffic::Traffic;
-use super::{Orders, PATIENCE, SHAPE, moderation, reactions};
+use super::{Orders, PATIENCE, SHAPE, invitations, moderation, reactions};
 use crate::ctl::{self, Ctl};
 use crate::logs;
 use crate::process::Binary;
@@ -85,6 +85,10 @@ async fn raise(
     if has_sanctions {
         moderation::report_and_ban(&Ctl::of(system))?;
     }
+    let (ctl, lacks_invitations) = (Ctl::new(new, &system.cluster()), !released.stores_invitations());
+    if lacks_invitations {
+        invitations::close_and_name(&ctl, released)?;
+    }
     // Try the new tool before any node is restarted. Skip this for the first release, whose nodes it cannot query for their versions.
     if is_older && released > ClusterVersion::V1 {
         let cores = ["core-1", "core-2", "core-3"].map(|core| (core, "older"));
@@ -101,6 +105,9 @@ async fn raise(
         held_back(new, &cluster, &[("core-3", "older"), ("edge-2", "older")])?;
         finish.held_back += 1;
     }
+    if lacks_invitations {
+        invitations::refuses_closed_groups(&ctl).await?;
+    }
     system.stop_edge(2)?;
     system.stop_core(CORES)?;
     held_back(new, &cluster, &[("core-3", "away"), ("edge-2", "away")])?;
@@ -114,6 +121,9 @@ async fn raise(
     if !released.stores_annotations() {
         reactions::refuses_reactions(new, &cluster).await?;
     }
+    if lacks_invitations {
+        invitations::refuses_closed_groups(&ctl).await?;
+    }
     // The other nodes learn of a restarted node with a short delay.
     let deadline = Instant::now() + PATIENCE;
     let outcome = loop {
@@ -126,6 +136,9 @@ async fn raise(
     finish.level = outcome.level;
     if has_sanctions {
         moderation::close_and_lift(new, &cluster).await?;
+    }
+    if lacks_invitations {
+        invitations::invite_and_search(&ctl, released).await?;
     }
     Ok(())
 }

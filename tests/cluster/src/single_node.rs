@@ -1,4 +1,4 @@
-//! A core node with one shard per plane, without search, edges or a proxy.
+//! A core node without edges or a proxy.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,10 +14,6 @@ use crate::process::{Binary, Running, log_file};
 use crate::storage::{self, LONG_PATIENCE, SEGMENT_BYTES};
 use crate::system::AddressPlan;
 
-/// The log is so short that it does not count as history, and segments with removed text are rewritten at once.
-const SETTINGS: &str = "[shards]\nmanagement = 1\nmessage = 1\nsession = 1\n[search]\nengine = 'none'\n\
-                        [storage]\nlog_max_bytes = 1048576\nsegment_purge_seconds = 1\n";
-
 /// Port offsets, to which a node adds its id.
 const OBSERVE_PORTS: usize = 20;
 const API_PORTS: usize = 40;
@@ -30,6 +26,7 @@ pub struct Node {
     /// The data directory and the further keys of `[storage]` at the next start.
     pub data: PathBuf,
     pub storage: String,
+    settings: &'static str,
     binary: Binary,
     dir: PathBuf,
     addresses: AddressPlan,
@@ -37,11 +34,11 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts node 1 of a new cluster, and registers an app.
-    pub async fn found(binary: &Binary, dir: &Path) -> Result<(Self, Ctl)> {
+    /// Starts node 1 of a new cluster, and registers an app. `settings` are TOML tables, of which `[storage]` is the last.
+    pub async fn found(binary: &Binary, dir: &Path, settings: &'static str) -> Result<(Self, Ctl)> {
         fs::create_dir_all(dir).context("creating the directory")?;
         let addresses = AddressPlan::new();
-        let mut node = Self::new(binary, dir, addresses, 1);
+        let mut node = Self::new(binary, dir, settings, addresses, 1);
         node.start().await?;
         let nodes = Addresses {
             cores: vec![node.address()],
@@ -55,14 +52,15 @@ impl Node {
 
     /// A stopped node that can be added to this one's cluster.
     pub fn peer(&self, id: usize) -> Self {
-        Self::new(&self.binary, &self.dir, self.addresses, id)
+        Self::new(&self.binary, &self.dir, self.settings, self.addresses, id)
     }
 
-    fn new(binary: &Binary, dir: &Path, addresses: AddressPlan, id: usize) -> Self {
+    fn new(binary: &Binary, dir: &Path, settings: &'static str, addresses: AddressPlan, id: usize) -> Self {
         Self {
             id,
             data: dir.join(format!("core-{id}")),
             storage: String::new(),
+            settings,
             binary: binary.clone(),
             dir: dir.to_owned(),
             addresses,
@@ -93,8 +91,8 @@ impl Node {
     fn spawn(&mut self) -> Result<()> {
         let (data, dir) = (self.data.display(), self.dir.display());
         let mut text = format!(
-            "cluster = 'throng'\ndata = '{data}'\n[tls]\ndevelopment_ca = '{dir}/tls'\n{SETTINGS}{}\n",
-            self.storage
+            "cluster = 'throng'\ndata = '{data}'\n[tls]\ndevelopment_ca = '{dir}/tls'\n{}{}\n",
+            self.settings, self.storage
         );
         for id in std::iter::once(1).chain((self.id > 1).then_some(self.id)) {
             let [addr, observe, api] =
