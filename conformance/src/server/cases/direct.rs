@@ -104,6 +104,8 @@ fn invisible_to_other_users(t: &Server) -> Check {
             "ReadJoinPolicy",
             "CreateInvitation",
             "ReadInvitations",
+            "PreviewInvitation",
+            "AcceptInvitation",
         ]
         .map(Frame::new),
     );
