@@ -192,7 +192,9 @@ impl<'a> Search<'a> {
             let requests = requests.collect();
             for (shard, page) in self.call_all(requests).await {
                 is_indexed &= page.is_complete;
-                cursors.extend(page.next.map(|next| (shard, Some(next))));
+                if let Some(next) = page.next {
+                    cursors.push((shard, Some(self.skip_non_members(next).await?)));
+                }
                 self.add(page.entries).await?;
             }
             if let Some((last, _)) = self.found.get(self.limit) {
@@ -201,6 +203,17 @@ impl<'a> Search<'a> {
             step *= 4;
         }
         Ok(cursors.is_empty() && is_indexed)
+    }
+
+    /// Advances a position to just before the next member (a leapfrog join). Otherwise the users who share a common name could use up
+    /// the budget before the members among them.
+    async fn skip_non_members(&self, (term, after): TermPosition) -> Result<TermPosition, Refusal> {
+        let Some((replica, scope)) = self.group else {
+            return Ok((term, after));
+        };
+        let next = replica.read(|view| scope.page(view, after, 1)).await?.pop();
+        let last_skipped = next.map_or(u64::MAX, |(_, number)| number.0 - 1);
+        Ok((term, UserNumber(last_skipped)))
     }
 
     /// Matches the names of all members.

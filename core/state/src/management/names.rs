@@ -42,8 +42,11 @@ pub fn unindexed_names(view: &dyn View) -> Result<Option<IndexNames>, ApplyError
         let UserRecord { number } = UserRecord::decode(&key, &value)?;
         let display_name = query::profile(view, number)?.display_name;
         bytes += display_name.len();
+        let has_terms = !is_own_term(user.as_str())
+            || !display_name.is_empty()
+            || view.get(&keys::user_terms(number))?.is_some();
         // An erased name must not return to the log.
-        if (!is_own_term(user.as_str()) || !display_name.is_empty()) && !is_erased(view, number)? {
+        if has_terms && !is_erased(view, number)? {
             let terms = Vec::new();
             users.push(NamedUser {
                 app,
