@@ -450,17 +450,18 @@ fn both_recoveries_end_all_invitations() {
 }
 
 #[test]
-fn a_muted_member_neither_invites_nor_sets_the_policy() {
+fn a_muted_member_cannot_invite_set_the_policy_or_hand_over() {
     let shard = &mut town();
     run(shard, &[invite(1, Some(1), 0), mute("g", 1, END, None)]);
     let timed = |command: Command| command.with_time(ClusterVersion::V5, || NOW).unwrap_or(command);
-    for command in [invite(2, Some(1), 0), set_policy(Open, Some(1))] {
+    for command in [
+        invite(2, Some(1), 0),
+        set_policy(Open, Some(1)),
+        hand_over(2, Some(1)),
+    ] {
         refused(shard, &timed(command), Code::Muted);
     }
-    run(
-        shard,
-        &[accept(1, 6), revoke(1, Some(1)), hand_over(2, Some(1))].map(timed),
-    );
+    run(shard, &[accept(1, 6), revoke(1, Some(1))].map(timed));
 }
 
 #[test]
