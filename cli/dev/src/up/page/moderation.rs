@@ -13,7 +13,14 @@ use crate::up::api::{group_path, segment};
 const MODERATOR: &str = "moderator";
 
 /// Its permissions, unless the group has the role already. The page takes a holder of `modify_others` for the creator.
-const MODERATOR_PERMISSIONS: [&str; 5] = ["delete_messages", "kick", "mute", "manage", "mention_all"];
+const MODERATOR_PERMISSIONS: [&str; 6] = [
+    "delete_messages",
+    "kick",
+    "mute",
+    "manage",
+    "mention_all",
+    "invite",
+];
 
 #[derive(Debug, Deserialize)]
 pub struct ChannelRequest {
