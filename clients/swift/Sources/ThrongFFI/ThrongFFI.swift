@@ -4390,6 +4390,72 @@ public func FfiConverterTypeHeading_lower(_ value: Heading) -> RustBuffer {
 }
 
 
+public struct Invitation: Equatable, Hashable {
+    public let code: String
+    public let inviter: String?
+    public let expiresMs: UInt64
+    public let uses: UInt32
+    public let usesMax: UInt32?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(code: String, inviter: String?, expiresMs: UInt64, uses: UInt32, usesMax: UInt32?) {
+        self.code = code
+        self.inviter = inviter
+        self.expiresMs = expiresMs
+        self.uses = uses
+        self.usesMax = usesMax
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension Invitation: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeInvitation: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Invitation {
+        return
+            try Invitation(
+                code: FfiConverterString.read(from: &buf), 
+                inviter: FfiConverterOptionString.read(from: &buf), 
+                expiresMs: FfiConverterUInt64.read(from: &buf), 
+                uses: FfiConverterUInt32.read(from: &buf), 
+                usesMax: FfiConverterOptionUInt32.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Invitation, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.code, into: &buf)
+        FfiConverterOptionString.write(value.inviter, into: &buf)
+        FfiConverterUInt64.write(value.expiresMs, into: &buf)
+        FfiConverterUInt32.write(value.uses, into: &buf)
+        FfiConverterOptionUInt32.write(value.usesMax, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeInvitation_lift(_ buf: RustBuffer) throws -> Invitation {
+    return try FfiConverterTypeInvitation.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeInvitation_lower(_ value: Invitation) -> RustBuffer {
+    return FfiConverterTypeInvitation.lower(value)
+}
+
+
 public struct KeyedRow: Equatable, Hashable {
     public let key: String
     public let content: RowContent
@@ -5179,6 +5245,64 @@ public func FfiConverterTypeMember_lift(_ buf: RustBuffer) throws -> Member {
 #endif
 public func FfiConverterTypeMember_lower(_ value: Member) -> RustBuffer {
     return FfiConverterTypeMember.lower(value)
+}
+
+
+public struct MemberMatch: Equatable, Hashable {
+    public let user: String
+    public let displayName: String
+    public let roles: [String]
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(user: String, displayName: String, roles: [String]) {
+        self.user = user
+        self.displayName = displayName
+        self.roles = roles
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension MemberMatch: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeMemberMatch: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> MemberMatch {
+        return
+            try MemberMatch(
+                user: FfiConverterString.read(from: &buf), 
+                displayName: FfiConverterString.read(from: &buf), 
+                roles: FfiConverterSequenceString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: MemberMatch, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.user, into: &buf)
+        FfiConverterString.write(value.displayName, into: &buf)
+        FfiConverterSequenceString.write(value.roles, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeMemberMatch_lift(_ buf: RustBuffer) throws -> MemberMatch {
+    return try FfiConverterTypeMemberMatch.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeMemberMatch_lower(_ value: MemberMatch) -> RustBuffer {
+    return FfiConverterTypeMemberMatch.lower(value)
 }
 
 
@@ -9043,6 +9167,24 @@ public enum GroupCommand: Equatable, Hashable {
     case readReports(limit: UInt32, reasons: [String], sender: String?
     )
     case readAllowedReactions
+    case createWithPolicy(closed: Bool
+    )
+    case setJoinPolicy(closed: Bool
+    )
+    case readJoinPolicy
+    case handOver(user: String
+    )
+    case createInvitation(lifetimeMs: UInt64?, usesMax: UInt32
+    )
+    case readInvitations
+    case revokeInvitation(code: String
+    )
+    case previewInvitation(code: String
+    )
+    case acceptInvitation(code: String
+    )
+    case searchMembers(prefix: String, channel: String?, limit: UInt32
+    )
 
 
 
@@ -9120,6 +9262,34 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         )
         
         case 22: return .readAllowedReactions
+        
+        case 23: return .createWithPolicy(closed: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 24: return .setJoinPolicy(closed: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 25: return .readJoinPolicy
+        
+        case 26: return .handOver(user: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 27: return .createInvitation(lifetimeMs: try FfiConverterOptionUInt64.read(from: &buf), usesMax: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 28: return .readInvitations
+        
+        case 29: return .revokeInvitation(code: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 30: return .previewInvitation(code: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 31: return .acceptInvitation(code: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 32: return .searchMembers(prefix: try FfiConverterString.read(from: &buf), channel: try FfiConverterOptionString.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9245,6 +9415,57 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case .readAllowedReactions:
             writeInt(&buf, Int32(22))
         
+        
+        case let .createWithPolicy(closed):
+            writeInt(&buf, Int32(23))
+            FfiConverterBool.write(closed, into: &buf)
+            
+        
+        case let .setJoinPolicy(closed):
+            writeInt(&buf, Int32(24))
+            FfiConverterBool.write(closed, into: &buf)
+            
+        
+        case .readJoinPolicy:
+            writeInt(&buf, Int32(25))
+        
+        
+        case let .handOver(user):
+            writeInt(&buf, Int32(26))
+            FfiConverterString.write(user, into: &buf)
+            
+        
+        case let .createInvitation(lifetimeMs,usesMax):
+            writeInt(&buf, Int32(27))
+            FfiConverterOptionUInt64.write(lifetimeMs, into: &buf)
+            FfiConverterUInt32.write(usesMax, into: &buf)
+            
+        
+        case .readInvitations:
+            writeInt(&buf, Int32(28))
+        
+        
+        case let .revokeInvitation(code):
+            writeInt(&buf, Int32(29))
+            FfiConverterString.write(code, into: &buf)
+            
+        
+        case let .previewInvitation(code):
+            writeInt(&buf, Int32(30))
+            FfiConverterString.write(code, into: &buf)
+            
+        
+        case let .acceptInvitation(code):
+            writeInt(&buf, Int32(31))
+            FfiConverterString.write(code, into: &buf)
+            
+        
+        case let .searchMembers(prefix,channel,limit):
+            writeInt(&buf, Int32(32))
+            FfiConverterString.write(prefix, into: &buf)
+            FfiConverterOptionString.write(channel, into: &buf)
+            FfiConverterUInt32.write(limit, into: &buf)
+            
         }
     }
 }
@@ -9890,6 +10111,14 @@ public enum Reply: Equatable, Hashable {
     )
     case foundThreads(version: UInt64, threads: [UserThread]
     )
+    case foundJoinPolicy(isClosed: Bool, isLocked: Bool, isCreator: Bool
+    )
+    case foundInvitations(invitations: [Invitation]
+    )
+    case foundPreview(title: String, members: UInt64, isMember: Bool
+    )
+    case foundMatches(members: [MemberMatch], isIncomplete: Bool
+    )
 
 
 
@@ -10025,6 +10254,18 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 39: return .foundThreads(version: try FfiConverterUInt64.read(from: &buf), threads: try FfiConverterSequenceTypeUserThread.read(from: &buf)
+        )
+        
+        case 40: return .foundJoinPolicy(isClosed: try FfiConverterBool.read(from: &buf), isLocked: try FfiConverterBool.read(from: &buf), isCreator: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 41: return .foundInvitations(invitations: try FfiConverterSequenceTypeInvitation.read(from: &buf)
+        )
+        
+        case 42: return .foundPreview(title: try FfiConverterString.read(from: &buf), members: try FfiConverterUInt64.read(from: &buf), isMember: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 43: return .foundMatches(members: try FfiConverterSequenceTypeMemberMatch.read(from: &buf), isIncomplete: try FfiConverterBool.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -10241,6 +10482,31 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(39))
             FfiConverterUInt64.write(version, into: &buf)
             FfiConverterSequenceTypeUserThread.write(threads, into: &buf)
+            
+        
+        case let .foundJoinPolicy(isClosed,isLocked,isCreator):
+            writeInt(&buf, Int32(40))
+            FfiConverterBool.write(isClosed, into: &buf)
+            FfiConverterBool.write(isLocked, into: &buf)
+            FfiConverterBool.write(isCreator, into: &buf)
+            
+        
+        case let .foundInvitations(invitations):
+            writeInt(&buf, Int32(41))
+            FfiConverterSequenceTypeInvitation.write(invitations, into: &buf)
+            
+        
+        case let .foundPreview(title,members,isMember):
+            writeInt(&buf, Int32(42))
+            FfiConverterString.write(title, into: &buf)
+            FfiConverterUInt64.write(members, into: &buf)
+            FfiConverterBool.write(isMember, into: &buf)
+            
+        
+        case let .foundMatches(members,isIncomplete):
+            writeInt(&buf, Int32(43))
+            FfiConverterSequenceTypeMemberMatch.write(members, into: &buf)
+            FfiConverterBool.write(isIncomplete, into: &buf)
             
         }
     }
@@ -12295,6 +12561,31 @@ fileprivate struct FfiConverterSequenceTypeGroupUnread: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeInvitation: FfiConverterRustBuffer {
+    typealias SwiftType = [Invitation]
+
+    public static func write(_ value: [Invitation], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeInvitation.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [Invitation] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [Invitation]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeInvitation.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeKeyedRow: FfiConverterRustBuffer {
     typealias SwiftType = [KeyedRow]
 
@@ -12462,6 +12753,31 @@ fileprivate struct FfiConverterSequenceTypeMember: FfiConverterRustBuffer {
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeMember.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeMemberMatch: FfiConverterRustBuffer {
+    typealias SwiftType = [MemberMatch]
+
+    public static func write(_ value: [MemberMatch], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeMemberMatch.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [MemberMatch] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [MemberMatch]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeMemberMatch.read(from: &buf))
         }
         return seq
     }
