@@ -26,6 +26,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "direct chats", description = "Direct chats and blocks"),
         (name = "channels", description = "Channels of groups"),
         (name = "members", description = "Membership: add, kick, mute, ban"),
+        (name = "invitations", description = "Codes that admit users to a group"),
         (name = "roles", description = "Roles and permissions"),
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
