@@ -259,7 +259,7 @@ impl From<Limits> for GroupLimits {
     request_body = NewGroup,
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = CONFLICT, description = "The group exists with a different creator, or is open although `policy` is closed"),
+        (status = CONFLICT, description = "The group exists with a different creator, or admits more users than `policy` would"),
     ),
 ))]
 pub async fn put_group(

@@ -35,11 +35,16 @@ pub(super) fn apply(view: &dyn View, command: &JoinCommand, effects: &mut Effect
             if let Reply::Group { created: true, .. } = reply {
                 record.set_join_policy(*policy);
                 batch.put(&keys::group(app, group), &record)?;
-            } else if !is_default && *policy != JoinPolicy::Open && !record.closed {
-                let text = format!("group {group} exists, and is open; close it instead");
-                return Err(EarlyExit::refused(Code::AlreadyExists, text));
+                return Ok(reply);
             }
-            Ok(reply)
+            let problem = match (policy, record.join_policy()) {
+                _ if *is_default => return Ok(reply),
+                (JoinPolicy::Invitation | JoinPolicy::Locked, JoinPolicy::Open) => "is open; close it",
+                (JoinPolicy::Locked, JoinPolicy::Invitation) => "accepts invitations; set its policy",
+                _ => return Ok(reply),
+            };
+            let text = format!("group {group} exists, and {problem} instead");
+            Err(EarlyExit::refused(Code::AlreadyExists, text))
         }
         JoinChange::SetPolicy { policy, by } => set_policy(view, group_ref, *policy, *by, effects),
         JoinChange::HandOver { user, number, by } => hand_over(

@@ -169,6 +169,7 @@ fn a_group_is_private_from_its_creation() {
         refused(shard, &join("g", 2), Code::Forbidden);
         unchanged(shard, &create(Invitation, cap, false), &group_reply(1, false));
         unchanged(shard, &create(Open, cap, false), &group_reply(1, false));
+        refused(shard, &create(Locked, cap, false), Code::AlreadyExists);
         assert_eq!(policy(shard, "g", 1), Ok((Invitation, true)));
         assert_eq!(policy(shard, "g", 2), Err(Code::NotMember));
         assert_eq!(policy(shard, "h", 1), Err(Code::GroupUnknown));
