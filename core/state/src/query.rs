@@ -58,7 +58,7 @@ pub use crate::management::ban::{ban_in_effect, bans, has_expired_bans};
 pub use crate::management::delivery::delivery_policy;
 pub use crate::management::direct::{blocked_users, blocks_among, direct_chat};
 #[doc(hidden)]
-pub use crate::management::invitation::{invitations, join_policy, preview_invitation};
+pub use crate::management::invitation::{invitations, inviter, join_policy, preview_invitation};
 pub use crate::management::presence::visible_members;
 pub use crate::management::query::{
     channel_by_name, display_info, group_push, members_among, profile, profile_position, user_number,

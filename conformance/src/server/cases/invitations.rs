@@ -41,6 +41,7 @@ pub fn cases(cases: &mut Cases) {
         "IV-4.14-M7/invalid-codes-reveal-nothing",
         invalid_codes_reveal_nothing,
     );
+    cases.server("IV-4.14-M7/suspended-inviter", suspended_inviter);
     cases.server("IV-4.14-M8/kicked-and-banned-users", kicked_and_banned_users);
     cases.server("IV-4.14-M9/title-and-size", title_and_size);
     cases
@@ -245,6 +246,21 @@ fn invalid_codes_reveal_nothing(t: &Server) -> Check {
         t.equal(THIS, "the messages", refused(&carol, &room, code)?, &expected)?;
     }
     Ok(())
+}
+
+fn suspended_inviter(t: &Server) -> Check {
+    let (alice, _bob, room) = private_pair(t)?;
+    let (carol, code) = (t.user("carol")?, invite(&alice, create(&room))?);
+    t.fixture("suspend_user", json!({ "user": alice.user }))?;
+    t.eventually(THIS, "the refusal of the code", || {
+        Ok(carol.call(preview(&room, &code))?.error())
+    })?;
+    let expected = refused(&carol, &room, "none")?;
+    t.equal(THIS, "the messages", refused(&carol, &room, &code)?, expected)?;
+    t.fixture("lift_suspension", json!({ "user": alice.user }))?;
+    t.eventually(THIS, "a join after the suspension", || {
+        Ok(carol.call(accept(&room, &code))?.error().is_none().then_some(()))
+    })
 }
 
 fn kicked_and_banned_users(t: &Server) -> Check {

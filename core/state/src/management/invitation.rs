@@ -209,7 +209,8 @@ pub(super) fn accept(
 }
 
 /// The member who has created an invitation; `None` for the app, and for an unknown code.
-pub(super) fn inviter(
+#[doc(hidden)]
+pub fn inviter(
     view: &dyn View,
     group: GroupRef<'_>,
     code: &str,
