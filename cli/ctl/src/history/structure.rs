@@ -254,9 +254,13 @@ impl Line<'_> {
             let body = json!({ "creator": creator, "members_max": line["members_max"] });
             let mut with_policy = body.clone();
             with_policy["policy"] = policy.clone();
-            // Below cluster version 5 a creation takes no policy, and every new group is open.
-            if line["join"].is_null() || self.put("", with_policy).await.is_err() {
-                self.put("", body).await?;
+            let first = if line["join"].is_null() { &body } else { &with_policy };
+            match self.put("", first.clone()).await {
+                // Below cluster version 5 a creation takes no policy, and every new group is open. Older releases lack the field.
+                Err(SkipReason::Line(refusal)) if ["not_supported", "invalid_field"].contains(&refusal.name()) => {
+                    self.put("", body).await?;
+                }
+                created => created?,
             }
         }
         let group: Value = self.0.get(&path).await?;
@@ -265,7 +269,8 @@ impl Line<'_> {
             let member = format!("/members/{}", escape(PLACEHOLDER_CREATOR));
             self.send(Method::DELETE, &member, Value::Null).await?;
         }
-        if line["join"] == "closed" {
+        // A policy only becomes stricter, so a locked group stays locked.
+        if line["join"] == "closed" && (line["invitations"] != true || group["policy"]["join"] == "open") {
             self.put("/policy", policy).await?;
         }
         self.set_title_and_topic("/profile").await

@@ -73,7 +73,23 @@ pub(super) async fn check(first: &Stage, second: &Stage, report: &mut Report) ->
     let copy = second.export("moved", CHATS).await?;
     report.compare(&export, &copy)?;
     ensure!(export == copy, "the copy has {:?}", copy.structure);
-    privacy(second).await
+    privacy(second).await?;
+    join_policy(second).await
+}
+
+/// An import creates a private group, and its repetition does not undo a lock.
+async fn join_policy(stage: &Stage) -> Result<()> {
+    let file = stage.dir.join("private.jsonl");
+    let line = json!({"type": "group", "group": "den", "creator": "ann", "join": "closed", "invitations": true});
+    fs::write(&file, line.to_string())?;
+    let locked = json!({"join": "closed"});
+    for expected in [&json!({"join": "closed", "invitations": true}), &locked] {
+        stage.import(&file, &[]).await?;
+        let policy = &stage.get("groups/den").await?["policy"];
+        ensure!(policy == expected, "the imported group has the policy {policy}");
+        stage.call(Method::PUT, "groups/den/policy", locked.clone()).await?;
+    }
+    Ok(())
 }
 
 /// A new message before the last stored one, and a stored id with another time, stop their channel at their line.
