@@ -19,7 +19,7 @@ const ROLLED_BACK: [(Plane, &str); 12] = [
     (Plane::Management, "kicks, bans, leaves, mutes and blocks"),
     (
         Plane::Management,
-        "changes of access: private channels, access lists, roles and user groups",
+        "changes of access: private channels, access lists, roles, user groups, join policies and creators",
     ),
     (Plane::Management, "deletions of groups, channels and webhooks"),
     (
