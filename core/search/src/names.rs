@@ -30,7 +30,8 @@ pub fn display_terms(display_name: &str) -> Vec<String> {
 }
 
 fn normalize(text: &str) -> String {
-    let folded = fold(text);
+    // Phones type the apostrophe as U+2019.
+    let folded = fold(text).replace('\u{2019}', "'");
     let words = folded.split(|character: char| character.is_whitespace() || character.is_control());
     words
         .filter(|word| !word.is_empty())
@@ -55,6 +56,7 @@ mod tests {
             ("John Smith", "mith", false),
             ("John Smith", "smith j", false),
             ("Anne-Marie", "marie", true),
+            ("O’Brien", "o'b", true),
             ("José Müller", "mull", true),
             ("Jose", "ＪＯＳÉ", true),
             ("王小明", "小明", true),
