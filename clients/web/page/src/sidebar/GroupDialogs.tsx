@@ -22,7 +22,8 @@ const NO_OPEN_GROUP = 'No open group has this name. You need an invitation link 
 
 export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
   const { permissions, roles } = await client.rights(group);
-  const warning = permissions.includes('kick') ? 'You moderate this group, so it may be left without a moderator. ' : '';
+  const advice = 'You moderate this group, so it may be left without a moderator, and with nobody who can invite. Its creator can hand it over first. ';
+  const warning = permissions.includes('kick') ? advice : '';
   // A creator moderates without a role, and does so again after rejoining.
   const lost = roles.some((role) => role !== 'everyone') ? 'roles and private channels' : 'private channels';
   confirm(`Leave ${title}?`, `${warning}You can join again if the group is open, but you lose your ${lost}.`, 'Leave', async () => {
