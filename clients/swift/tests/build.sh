@@ -5,5 +5,6 @@ set -eu
 cd "$(dirname "$0")"
 
 libraries=$(dirname "${THRONG_LIBRARY:-$(../../ffi/library.sh)}")
-exec ../toolchain.sh swift build --build-tests --scratch-path "${THRONG_SWIFT:-.build}" -debug-info-format none \
+# A cached build plan would miss the new files of the SDK.
+exec ../toolchain.sh swift build --build-tests --disable-build-manifest-caching --scratch-path "${THRONG_SWIFT:-.build}" -debug-info-format none \
     -Xlinker -L"$libraries" -Xlinker -rpath -Xlinker "$libraries"
