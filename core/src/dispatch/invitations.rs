@@ -65,7 +65,11 @@ async fn unless_suspended(
     let inviter = replica.read(|view| query::inviter(view, group, &code)).await?;
     let now_ms = ctx.cluster.now_ms();
     let is_suspended = inviter.is_some_and(|number| suspensions::refuse_user(ctx, number, now_ms).is_err());
-    Ok(if is_suspended { UNKNOWN_CODE.to_owned() } else { code })
+    Ok(if is_suspended {
+        UNKNOWN_CODE.to_owned()
+    } else {
+        code
+    })
 }
 
 pub(super) fn command(

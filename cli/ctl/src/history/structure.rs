@@ -254,10 +254,16 @@ impl Line<'_> {
             let body = json!({ "creator": creator, "members_max": line["members_max"] });
             let mut with_policy = body.clone();
             with_policy["policy"] = policy.clone();
-            let first = if line["join"].is_null() { &body } else { &with_policy };
+            let first = if line["join"].is_null() {
+                &body
+            } else {
+                &with_policy
+            };
             match self.put("", first.clone()).await {
                 // Below cluster version 5 a creation takes no policy, and every new group is open. Older releases lack the field.
-                Err(SkipReason::Line(refusal)) if ["not_supported", "invalid_field"].contains(&refusal.name()) => {
+                Err(SkipReason::Line(refusal))
+                    if ["not_supported", "invalid_field"].contains(&refusal.name()) =>
+                {
                     self.put("", body).await?;
                 }
                 created => created?,

@@ -210,11 +210,7 @@ pub(super) fn accept(
 
 /// The member who has created an invitation; `None` for the app, and for an unknown code.
 #[doc(hidden)]
-pub fn inviter(
-    view: &dyn View,
-    group: GroupRef<'_>,
-    code: &str,
-) -> Result<Option<UserNumber>, ApplyError> {
+pub fn inviter(view: &dyn View, group: GroupRef<'_>, code: &str) -> Result<Option<UserNumber>, ApplyError> {
     let inviter = find(view, group, code)?.map(|record| record.inviter);
     Ok(inviter.filter(|inviter| *inviter != APP))
 }

@@ -80,14 +80,17 @@ pub(super) async fn check(first: &Stage, second: &Stage, report: &mut Report) ->
 /// An import creates a private group, and its repetition does not undo a lock.
 async fn join_policy(stage: &Stage) -> Result<()> {
     let file = stage.dir.join("private.jsonl");
-    let line = json!({"type": "group", "group": "den", "creator": "ann", "join": "closed", "invitations": true});
+    let line =
+        json!({"type": "group", "group": "den", "creator": "ann", "join": "closed", "invitations": true});
     fs::write(&file, line.to_string())?;
     let locked = json!({"join": "closed"});
     for expected in [&json!({"join": "closed", "invitations": true}), &locked] {
         stage.import(&file, &[]).await?;
         let policy = &stage.get("groups/den").await?["policy"];
         ensure!(policy == expected, "the imported group has the policy {policy}");
-        stage.call(Method::PUT, "groups/den/policy", locked.clone()).await?;
+        stage
+            .call(Method::PUT, "groups/den/policy", locked.clone())
+            .await?;
     }
     Ok(())
 }
