@@ -205,8 +205,8 @@ pub enum GroupCommand {
     ReadJoinPolicy,
     // Gives the creator's rights to another member. Reply: `Fenced`.
     HandOver { user: String },
-    // Creates an invitation, by default for a week; a `uses_max` of 0 is no limit. Reply: `FoundInvitations`, with exactly one.
-    CreateInvitation { lifetime_ms: Option<u64>, uses_max: u32 },
+    // Creates an invitation, by default for a week and any number of uses. Reply: `FoundInvitations`, with exactly one.
+    CreateInvitation { lifetime_ms: Option<u64>, uses_max: Option<u32> },
     // Lists the valid invitations that the user may revoke. Reply: `FoundInvitations`.
     ReadInvitations,
     // Ends an invitation.

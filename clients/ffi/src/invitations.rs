@@ -37,8 +37,9 @@ impl From<InvitationPreview> for Reply {
     }
 }
 
-pub(crate) fn options(lifetime_ms: Option<u64>, uses_max: u32) -> InvitationOptions {
-    let options = InvitationOptions::default().uses_max(uses_max);
+pub(crate) fn options(lifetime_ms: Option<u64>, uses_max: Option<u32>) -> InvitationOptions {
+    let options = InvitationOptions::default();
+    let options = uses_max.map_or(options, |max| options.uses_max(max));
     lifetime_ms.map_or(options, |ms| options.lifetime(Duration::from_millis(ms)))
 }
 

@@ -69,15 +69,16 @@ class InvitationMethods(Calls):
         return _convert.fence(reply.fence)
 
     async def create_invitation(
-        self, group: str, *, lifetime: int | timedelta | None = None, uses_max: int = 0
+        self, group: str, *, lifetime: int | timedelta | None = None, uses_max: int | None = None
     ) -> Invitation:
         """Creates an invitation, which ends early if the user loses the permission `invite` that this needs.
 
         - `lifetime`: at most 365 days (a number means seconds); by default, a week.
-        - `uses_max`: the number of users who may join; 0 for no limit.
+        - `uses_max`: the number of users who may join, at least 1; by default, any number.
         """
         ms = None if lifetime is None else native_millis("lifetime", lifetime)
-        command = ffi.GroupCommand.CREATE_INVITATION(ms, native_number("uses_max", uses_max, bits=32))
+        uses = None if uses_max is None else native_number("uses_max", uses_max, bits=32)
+        command = ffi.GroupCommand.CREATE_INVITATION(ms, uses)
         return _invitation((await self._in_group(group, command)).invitations[0])
 
     async def invitations(self, group: str) -> list[Invitation]:

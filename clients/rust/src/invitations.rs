@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
 use throng_protocol::message::{
     self, AcceptInvitation, CreateGroupWithPolicy, CreateInvitation, HandOver, PreviewInvitation,
@@ -27,7 +28,7 @@ pub struct JoinPolicy {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct InvitationOptions {
     lifetime_s: u32,
-    uses_max: u32,
+    uses_max: Option<u32>,
 }
 
 impl InvitationOptions {
@@ -39,10 +40,10 @@ impl InvitationOptions {
         self
     }
 
-    /// Ends the invitation after this many joins; 0 for no limit.
+    /// Ends the invitation after this many joins, at least one.
     #[must_use]
     pub fn uses_max(mut self, uses_max: u32) -> Self {
-        self.uses_max = uses_max;
+        self.uses_max = Some(uses_max);
         self
     }
 }
@@ -125,12 +126,17 @@ impl Client {
         group: &GroupId,
         options: InvitationOptions,
     ) -> Result<Invitation, RequestError> {
+        // On the wire, 0 means no limit.
+        if options.uses_max == Some(0) {
+            let text = "`uses_max` must be at least 1";
+            return Err(RequestError::refused(Code::InvalidField, text));
+        }
         let create = CreateInvitation {
             request: UNSENT,
             group: group.clone(),
             key: rand::random(),
             lifetime_s: options.lifetime_s,
-            uses_max: options.uses_max,
+            uses_max: options.uses_max.unwrap_or(0),
         };
         let created = self.call(create).await?.invitations.pop();
         created.map(invitation).ok_or_else(RequestError::closed)

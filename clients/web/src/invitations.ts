@@ -27,7 +27,7 @@ export interface JoinPolicy {
 export interface InvitationOptions extends CallOptions {
   /** At most 365 days, rounded up to seconds; by default a week. */
   lifetimeMs?: number | undefined;
-  /** The number of joins that it allows; by default, and with 0, any number. */
+  /** The number of joins that it allows, at least 1; by default any number. */
   usesMax?: number | undefined;
 }
 

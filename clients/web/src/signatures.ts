@@ -217,6 +217,16 @@ const inboxOptions = optional((value, field) => {
   ensureKeys(field, value, ['from', 'signal'], ensure, ['limit']);
   return optionsWith({ from: converted })(value, field);
 });
+/** An unknown key is refused: without a misspelt limit, a code would admit anybody for a week. */
+const invitationOptions = optional((value, field) => {
+  ensureKeys(field, value, ['lifetimeMs', 'usesMax', 'signal']);
+  return optionsWith({ lifetimeMs: integer(1, INVITATION_LIFETIME_MS_MAX), usesMax: integer(1, 2 ** 32 - 1) })(value, field);
+});
+/** Ignoring such a key would create an open group. */
+const groupOptions = optional((value, field) => {
+  ensure(value.private === undefined && value.policy === undefined, field, 'without private and policy: the key is closed');
+  return optionsWith({}, { closed: flag })(value, field);
+});
 const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
 const start: Check = (value, field) => (typeof value === 'string' ? oneOf(['head', 'first', 'stored']) : orDate(position))(value, field);
 /** An empty name stands for none, as on the wire. */
@@ -329,7 +339,7 @@ export const CLIENT_THROWING: Signatures = {
 export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestInOrder' | 'attempt'> | 'subscribe'> = {
   opened: { options },
   // `null` must not turn a closed group into an open one.
-  createGroup: { ...GROUP, options: bound(optionsWith({}, { closed: flag })) },
+  createGroup: { ...GROUP, options: bound(groupOptions) },
   createChannel: { ...CHANNEL, options: boundOptions },
   join: { ...GROUP, options: boundOptions },
   leave: { ...GROUP, options: boundOptions },
@@ -339,7 +349,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestI
   setJoinPolicy: { ...GROUP, closed: flag, options },
   joinPolicy: { ...GROUP, options: readOptions },
   handOver: { ...GROUP, ...USER },
-  createInvitation: { ...GROUP, options: optionsWith({ lifetimeMs: integer(1, INVITATION_LIFETIME_MS_MAX), usesMax: integer(0, 2 ** 32 - 1) }) },
+  createInvitation: { ...GROUP, options: invitationOptions },
   invitations: { ...GROUP, options: readOptions },
   revokeInvitation: { ...GROUP, code, options },
   previewInvitation: { ...GROUP, code, options: readOptions },

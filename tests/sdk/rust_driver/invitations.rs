@@ -23,8 +23,10 @@ pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Va
             Value::Null
         }
         "create_invitation" => {
-            let uses_max = request.number("uses_max").unwrap_or(0).try_into()?;
-            let mut options = InvitationOptions::default().uses_max(uses_max);
+            let mut options = InvitationOptions::default();
+            if let Some(uses_max) = request.number("uses_max") {
+                options = options.uses_max(uses_max.try_into()?);
+            }
             if let Some(ms) = request.number("lifetime_ms") {
                 options = options.lifetime(Duration::from_millis(ms));
             }

@@ -31,6 +31,8 @@ pub fn invite_and_hand_over(cast: &Cast) {
         owner.expect("join_policy", &group, &policy(true, false, true));
         guest.refused("join", &group, "forbidden");
 
+        let unusable = with(&group, json!({"uses_max": 0}));
+        owner.refused("create_invitation", &unusable, "invalid_field");
         let terms = with(&group, json!({"lifetime_ms": HOUR_MS, "uses_max": 2}));
         let (limited, default) = (
             owner.call("create_invitation", &terms),

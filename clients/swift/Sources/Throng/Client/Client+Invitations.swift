@@ -24,9 +24,9 @@ extension Client {
     /// - Parameters:
     ///   - group: The group.
     ///   - lifetime: A number of seconds, at most 365 days; by default, a week.
-    ///   - usesMax: The number of users who may join; 0 for no limit.
+    ///   - usesMax: The number of users who may join, at least 1; by default, any number.
     public func createInvitation(
-        group: String, lifetime: TimeInterval? = nil, usesMax: UInt32 = 0
+        group: String, lifetime: TimeInterval? = nil, usesMax: UInt32? = nil
     ) async throws -> Invitation {
         let lifetimeMs = try lifetime.map { try milliseconds($0, of: "lifetime") }
         let reply = try await submit(.createInvitation(lifetimeMs: lifetimeMs, usesMax: usesMax), group)

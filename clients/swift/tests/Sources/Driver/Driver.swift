@@ -194,7 +194,7 @@ final class Driver {
             return ["closed": policy.isClosed, "locked": policy.isLocked, "is_creator": policy.isCreator] as Object
         case "hand_over": try await client.handOver(group: group, to: a.user)
         case "create_invitation":
-            let (ms, usesMax): (Double?, UInt32) = (a["lifetime_ms"], a["uses_max"] ?? 0)
+            let (ms, usesMax): (Double?, UInt32?) = (a["lifetime_ms"], a["uses_max"])
             let lifetime: TimeInterval? = ms.map { $0 / 1000 }
             return json(try await client.createInvitation(group: group, lifetime: lifetime, usesMax: usesMax))
         case "invitations": return try await client.invitations(group: group).map { json($0) }

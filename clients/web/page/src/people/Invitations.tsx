@@ -38,7 +38,7 @@ export function InvitationsDialog({ group }: { group: string }): ReactElement {
   const { data, error } = useLoad(load);
   const create = useSubmit(async (fields) => {
     await client
-      .createInvitation(group, { lifetimeMs: Number(fields('lifetime')) * 1_000, usesMax: Number(fields('uses')) })
+      .createInvitation(group, { lifetimeMs: Number(fields('lifetime')) * 1_000, usesMax: Number(fields('uses')) || undefined })
       .catch(explain('group_limit', 'There are too many links. Revoke one first.'));
     setChanges((count) => count + 1);
   });

@@ -209,10 +209,10 @@ class Client private constructor(
      * Creates an invitation, which ends early if the user loses the permission `invite` that this needs.
      *
      * @param lifetime at most 365 days; by default, a week
-     * @param usesMax the number of users who may join; 0 for no limit
+     * @param usesMax the number of users who may join, at least 1; by default, any number
      */
-    suspend fun createInvitation(group: String, lifetime: Duration? = null, usesMax: Int = 0): Invitation {
-        val command = GroupCommand.CreateInvitation(lifetime?.millis("lifetime"), usesMax.unsigned("usesMax"))
+    suspend fun createInvitation(group: String, lifetime: Duration? = null, usesMax: Int? = null): Invitation {
+        val command = GroupCommand.CreateInvitation(lifetime?.millis("lifetime"), usesMax?.unsigned("usesMax"))
         val reply = request(group, command) as Reply.FoundInvitations
         return reply.invitations.single().toApi()
     }

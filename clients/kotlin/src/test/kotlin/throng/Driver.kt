@@ -226,7 +226,7 @@ private class Driver(
             "set_join_policy" -> client.setJoinPolicy(group, flag("closed"))
             "join_policy" -> client.joinPolicy(group)
             "hand_over" -> client.handOver(group, text("user"))
-            "create_invitation" -> client.createInvitation(group, number("lifetime_ms")?.milliseconds, number("uses_max")?.toInt() ?: 0)
+            "create_invitation" -> client.createInvitation(group, number("lifetime_ms")?.milliseconds, number("uses_max")?.toInt())
             "invitations" -> client.invitations(group)
             "revoke_invitation" -> client.revokeInvitation(group, text("code"))
             "preview_invitation" -> client.previewInvitation(group, text("code"))
