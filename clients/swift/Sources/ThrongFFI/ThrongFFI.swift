@@ -9174,7 +9174,7 @@ public enum GroupCommand: Equatable, Hashable {
     case readJoinPolicy
     case handOver(user: String
     )
-    case createInvitation(lifetimeMs: UInt64?, usesMax: UInt32
+    case createInvitation(lifetimeMs: UInt64?, usesMax: UInt32?
     )
     case readInvitations
     case revokeInvitation(code: String
@@ -9274,7 +9274,7 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case 26: return .handOver(user: try FfiConverterString.read(from: &buf)
         )
         
-        case 27: return .createInvitation(lifetimeMs: try FfiConverterOptionUInt64.read(from: &buf), usesMax: try FfiConverterUInt32.read(from: &buf)
+        case 27: return .createInvitation(lifetimeMs: try FfiConverterOptionUInt64.read(from: &buf), usesMax: try FfiConverterOptionUInt32.read(from: &buf)
         )
         
         case 28: return .readInvitations
@@ -9438,7 +9438,7 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case let .createInvitation(lifetimeMs,usesMax):
             writeInt(&buf, Int32(27))
             FfiConverterOptionUInt64.write(lifetimeMs, into: &buf)
-            FfiConverterUInt32.write(usesMax, into: &buf)
+            FfiConverterOptionUInt32.write(usesMax, into: &buf)
             
         
         case .readInvitations:
