@@ -86,7 +86,10 @@ impl Operations for World {
                 // Other devices show a position before it is stored, and keep it if its reporter gives up.
                 loop {
                     match self.session(user?).mark_read_to(&id, &name, position).await {
-                        Err(error) if error.class != Class::Fatal => wait(RETRY_PAUSE).await,
+                        Err(error) if error.class != Class::Fatal => {
+                            tracing::debug!("{} us: {user:?} retries {channel:?}: {error}", self.now());
+                            wait(RETRY_PAUSE).await;
+                        }
                         marked => return marked.ok(),
                     }
                 }
