@@ -69,6 +69,7 @@ mod typing;
 mod unread;
 mod upgrade;
 mod user;
+mod user_content;
 mod user_numbers;
 
 use std::future::ready;
@@ -180,6 +181,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
         Request::Search(request) => search::execute(ctx, *request).await,
         Request::Suspensions(request) => suspensions::execute(ctx, *request).await,
         Request::Import(request) => import::execute(ctx, *request).await,
+        Request::Importer(request) => import::serve_importer(ctx, *request).await,
         Request::Names(request) => name_search::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
@@ -223,6 +225,7 @@ async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardReq
             number,
         } => user_numbers::directory(ctx, shard, &app, after.as_ref(), limit, number).await,
         ShardRequest::Blocks(query) => capped::blocks(ctx, shard, &query).await,
+        ShardRequest::UserContent(query) => user_content::read(ctx, shard, &query).await,
         ShardRequest::CheckBlocks(check) => blocks::handle_lookup(ctx, shard, check).await,
         ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
         ShardRequest::Presence { users } => online::states(ctx, shard, &users).await,

@@ -86,6 +86,8 @@ pub mod threads;
 mod typed;
 mod unread;
 mod upgrade;
+#[doc(hidden)]
+pub mod user_content;
 mod versions;
 mod wire8;
 

@@ -1,17 +1,19 @@
 //! History import: batches of messages that keep their authors and times. Names are resolved once per batch.
 
+pub mod records;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::import::{
-    BATCH_BYTES_MAX, ID_BYTES_MAX, ImportReply, ImportRequest, ImportedMessage, InvalidMessage, MESSAGES_MAX,
-    message_id as client_message_id,
+    BATCH_BYTES_MAX, ID_BYTES_MAX, ImportReply, ImportRequest, ImportedMessage, ImportedReactor,
+    InvalidMessage, message_id as client_message_id,
 };
 use throng_protocol::cluster::{ChannelInfo, Hole, MEMBERS_PAGE_MAX, Rpc};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelId, Epoch, GroupId, Seq, UserId};
+use throng_protocol::ids::{AppId, ChannelId, Epoch, GroupId, Seq, UserId, UserNumber};
 use throng_protocol::model::{ReactionName, StoredOptions};
 
 use crate::caller::Caller;
@@ -34,11 +36,11 @@ const _: () = assert!(BODY_BYTES_MAX == BATCH_BYTES_MAX);
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ImportBatch {
-    /// The expected head: the seq of the channel's last entry, or 0 if it has none.
+    /// The expected head: the seq of the channel's last entry, or 0 if it has none. Updates need not match it.
     after: u64,
     /// The expected epoch of the channel's log; by default any.
     epoch: Option<u32>,
-    /// The messages, oldest first.
+    /// New messages, oldest first; or up to 100 updates.
     #[cfg_attr(test, schema(min_items = 1, max_items = 500))]
     messages: Vec<ImportMessage>,
 }
@@ -79,11 +81,14 @@ struct ImportMessage {
     edited_ms: Option<u64>,
     /// The time at which it was pinned, in Unix milliseconds.
     pinned_ms: Option<u64>,
-    /// Reaction totals, without reactors; at most 50.
+    /// At most 50 reactions.
     #[serde(default)]
     reactions: Vec<ImportReaction>,
     /// Why the message has no content.
     hole: Option<ImportHole>,
+    /// Makes this an update of the stored message with this id (`place`), which must have been imported under the same `id` unless the
+    /// update is a hole. Needs cluster version 5.
+    place: Option<String>,
 }
 
 /// The total of one reaction.
@@ -97,6 +102,10 @@ struct ImportReaction {
     /// The number of reactors.
     #[cfg_attr(test, schema(minimum = 1))]
     count: u64,
+    /// Those of them who are known, at most 1,000 per message and 2,000 per batch. Needs cluster version 5.
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
+    #[serde(default)]
+    users: Vec<UserId>,
 }
 
 /// Why an imported message has no content.
@@ -131,7 +140,16 @@ impl ImportMessage {
         }
         let is_text = self.text.is_some();
         let no_text = self.body.is_none().then(String::new);
-        let reactions = self.reactions.into_iter();
+        let (mut reactions, mut reactors) = (Vec::new(), Vec::new());
+        for (reaction, total) in self.reactions.into_iter().enumerate() {
+            reactions.push((total.reaction, total.count));
+            let number = UserNumber(0);
+            reactors.extend(total.users.into_iter().map(|user| ImportedReactor {
+                reaction,
+                user,
+                number,
+            }));
+        }
         let message = ImportedMessage {
             client_message_id: client_message_id(&self.id),
             at_ms: self.at_ms,
@@ -144,7 +162,9 @@ impl ImportMessage {
             attachments: files::attachments(self.attachments)?,
             edited_ms: self.edited_ms,
             pinned_ms: self.pinned_ms,
-            reactions: reactions.map(|total| (total.reaction, total.count)).collect(),
+            reactions,
+            reactors,
+            updates: self.place.map(|place| position("place", &place)).transpose()?,
             hole: match self.hole {
                 None => Hole::None,
                 Some(ImportHole::Recalled) => Hole::Recalled,
@@ -167,6 +187,10 @@ impl ImportMessage {
 /// Appends a batch if the channel's head is `after`: all of its messages, or none. A message takes one seq, and a reply that is not a
 /// hole takes two, so a message can refer to an earlier one of its batch. An import causes no push, event, unread count or hook call,
 /// and no rate limit applies to it.
+///
+/// An update gives a stored message the `hole`, or else the body and `edited_ms`, unless it is a hole or has a later edit. While the
+/// channel is archived and has had no live entry since its last imported one, an update also sets the mentions of an edit, extensions,
+/// reactions, the pin, and the files if it has more than the message.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/import",
@@ -187,10 +211,6 @@ pub async fn import_messages(
 ) -> Result<Json<ImportAck>, ApiError> {
     let count = batch.messages.len();
     let now_ms = now_ms();
-    if !(1..=MESSAGES_MAX).contains(&count) {
-        let text = format!("a batch has 1 to {MESSAGES_MAX} messages, not {count}");
-        return Err(ApiError::invalid(text).with_fields(&["messages"]));
-    }
     let mut messages = Vec::with_capacity(count);
     for (index, message) in batch.messages.into_iter().enumerate() {
         messages.push(
@@ -199,11 +219,12 @@ pub async fn import_messages(
                 .map_err(|error| error.with_message(index))?,
         );
     }
+    ImportRequest::check(&messages).map_err(|text| ApiError::invalid(text).with_fields(&["messages"]))?;
     let info = find_channel(&api, app.clone(), group.clone(), channel).await?;
     resolve_quotes(&api, &info, &mut messages).await?;
     // Last, so that a malformed batch registers no name.
     register_users(&api, &app, &mut messages).await?;
-    let seqs: Vec<u64> = messages.iter().map(ImportedMessage::seqs).collect();
+    let seqs = Vec::from_iter(messages.iter().map(|message| (message.updates, message.seqs())));
     let request = ImportRequest {
         app,
         group,
@@ -221,10 +242,13 @@ pub async fn import_messages(
         }
     };
     let mut ids = Vec::with_capacity(count);
-    let mut seq = batch.after + 1;
-    for taken in seqs {
-        ids.push(message_id(head.epoch, Seq(seq)));
-        seq += taken;
+    let mut seq = batch.after.saturating_add(1);
+    for (updated, taken) in seqs {
+        ids.push(message_id(
+            head.epoch,
+            updated.map_or(Seq(seq), |position| position.seq),
+        ));
+        seq = seq.saturating_add(taken);
     }
     Ok(Json(ImportAck {
         epoch: head.epoch.0,
@@ -275,7 +299,7 @@ async fn resolve_quotes(
     Ok(())
 }
 
-/// Sets the numbers of all senders and targets, and registers the new ones.
+/// Sets the numbers of all senders, targets and reactors, and registers the new ones.
 async fn register_users(api: &Api, app: &AppId, messages: &mut [ImportedMessage]) -> Result<(), ApiError> {
     let users: BTreeSet<&UserId> = messages.iter().flat_map(ImportedMessage::users).collect();
     let users: Vec<UserId> = users.into_iter().cloned().collect();

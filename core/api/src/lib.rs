@@ -84,6 +84,7 @@ mod suspensions;
 mod threads;
 mod timeout_stream;
 pub mod token;
+mod user_content;
 mod user_groups;
 mod user_numbers;
 mod users;

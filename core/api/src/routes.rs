@@ -148,6 +148,9 @@ pub const ALL: &[Routes] = &[
         messages::send_message,
         messages::get_message,
         import::import_messages,
+        import::records::list_import_records,
+        import::records::write_import_records,
+        import::records::get_import_limits,
         changes::modify_message,
         changes::delete_message,
         changes::recall_message,
@@ -165,6 +168,8 @@ pub const ALL: &[Routes] = &[
         erasure::erase_user,
         erasure::get_erasure,
         memberships::list_memberships,
+        crate::user_content::list_user_messages,
+        crate::user_content::list_user_reactions,
         badges::count_unread,
         reading::mark_read
     ],

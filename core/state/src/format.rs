@@ -176,6 +176,7 @@ records! {
     IndexBackfillRecord: V5 1;
     InvitationRecord: V5 1;
     NameTermRecord: V5 1;
+    ImporterRecord: V5 1;
     UserTermsRecord: V5 1;
     NameBackfillRecord: V5 1;
 }

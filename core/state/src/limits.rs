@@ -250,6 +250,12 @@ pub const ERASURE_SCAN_MAX: usize = 2_000;
 /// The number of bytes of scanned records after which a step of an erasure ends.
 pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
+/// The records after which a page of a user's messages or reactions ends. It is read under the shard's lock, and again after a cache miss.
+pub(crate) const USER_CONTENT_SCAN_MAX: usize = 1_000;
+
+/// The bytes of scanned entries after which that page ends.
+pub(crate) const USER_CONTENT_SCAN_BYTES_MAX: usize = 512 * 1024;
+
 /// The number of rewrites, message deletions and kicks after which an erasure step ends. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 

@@ -16,6 +16,7 @@ pub(crate) mod erase;
 mod fence;
 mod group;
 mod group_deletion;
+pub(crate) mod import_records;
 pub(crate) mod invitation;
 mod joins;
 mod kick;
@@ -196,6 +197,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Bans(command) => ban::apply(view, command, effects),
         Command::Joins(command) => joins::apply(view, command, effects),
+        Command::WriteImportRecords { app, records } => import_records::write(view, app, records, effects),
         Command::IndexNames(step) => names::backfill(view, step, effects),
         Command::AnnounceSuspension(announce) => {
             suspension_cursor::advance(view, announce.change.position, effects)?;

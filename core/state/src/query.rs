@@ -39,6 +39,7 @@ mod reports;
 pub mod suspensions;
 mod threads;
 mod unread;
+mod user_content;
 
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;
@@ -58,6 +59,7 @@ pub use crate::management::ban::{ban_in_effect, bans, has_expired_bans};
 pub use crate::management::delivery::delivery_policy;
 pub use crate::management::direct::{blocked_users, blocks_among, direct_chat};
 #[doc(hidden)]
+pub use crate::management::import_records::import_records;
 pub use crate::management::invitation::{invitations, inviter, join_policy, preview_invitation};
 pub use crate::management::presence::visible_members;
 pub use crate::management::query::{
@@ -131,6 +133,8 @@ pub use threads::{
     IndexQuery, added_mentions, forecast_pin, forecast_thread_update, indexed, reply_recipients, skip_replies,
 };
 pub use unread::{has_changed, unread};
+#[doc(hidden)]
+pub use user_content::user_content;
 
 /// The shard's cluster version.
 pub fn cluster_version(view: &dyn View) -> Result<ClusterVersion, ApplyError> {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::encoding::{self, As};
-use super::{ERASED_NAME, Request};
+use super::encoding::{self, As, Since};
+use super::{ERASED_NAME, Reply, Request};
 use crate::model::code::Code;
 use crate::model::ids::{
     AppId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber,
@@ -20,6 +20,21 @@ use crate::model::{
 
 /// The maximum number of messages in a batch. One command applies them all, and live messages of the shard wait meanwhile.
 pub const MESSAGES_MAX: usize = 500;
+
+/// The same for a batch of updates, each of which may take several changes.
+pub const UPDATES_MAX: usize = 100;
+
+/// The maximum number of named reactors of a message.
+pub const REACTORS_MAX: usize = 1_000;
+
+/// The same for a batch. Each takes two records.
+pub const BATCH_REACTORS_MAX: usize = 2 * REACTORS_MAX;
+
+/// The maximum number of import records in a request or a page.
+pub const RECORDS_MAX: usize = 500;
+
+/// The maximum length of an import record's key, and of its value, in bytes.
+pub const RECORD_TEXT_BYTES_MAX: usize = 256;
 
 /// The maximum size of a batch as JSON, in bytes. Its command stays far below the frame limit of the cluster wire.
 pub const BATCH_BYTES_MAX: usize = 1024 * 1024;
@@ -48,10 +63,37 @@ pub struct ImportRequest {
     pub channel: ChannelNumber,
     /// The expected epoch of the log; `None` for any.
     pub epoch: Option<Epoch>,
-    /// The expected head of the log.
+    /// The expected head of the log. Updates need not match it.
     pub after: Seq,
-    /// 1 to [`MESSAGES_MAX`].
+    /// 1 to [`MESSAGES_MAX`] new messages, or to [`UPDATES_MAX`] updates.
     pub messages: Vec<ImportedMessage>,
+}
+
+impl ImportRequest {
+    /// Whether it has updates or reactors, which need cluster version 5.
+    pub fn reconciles(&self) -> bool {
+        let mut messages = self.messages.iter();
+        messages.any(|message| message.updates.is_some() || !message.reactors.is_empty())
+    }
+
+    /// Checks the size and the kinds of the batch.
+    pub fn check(messages: &[ImportedMessage]) -> Result<(), String> {
+        let count = messages.len();
+        let updates = messages.iter().filter(|message| message.updates.is_some());
+        let reactors: usize = messages.iter().map(|message| message.reactors.len()).sum();
+        Err(match updates.count() {
+            0 if !(1..=MESSAGES_MAX).contains(&count) => {
+                format!("a batch has 1 to {MESSAGES_MAX} messages, not {count}")
+            }
+            updates if updates > 0 && (updates < count || count > UPDATES_MAX) => {
+                format!("a batch with updates has at most {UPDATES_MAX}, and no new message")
+            }
+            _ if reactors > BATCH_REACTORS_MAX => {
+                format!("a batch names at most {BATCH_REACTORS_MAX} reactors")
+            }
+            _ => return Ok(()),
+        })
+    }
 }
 
 impl From<ImportRequest> for Request {
@@ -119,11 +161,26 @@ pub struct ImportedMessage {
     pub edited_ms: Option<u64>,
     /// When it was pinned, Unix milliseconds.
     pub pinned_ms: Option<u64>,
-    /// Totals without reactors.
+    /// The totals, which include the `reactors`.
     pub reactions: Vec<(ReactionName, u64)>,
     /// `None`, `Recalled` or `Deleted`. A hole has no content, and loses what a recall removes.
     #[serde(with = "encoding::Hole")]
     pub hole: Hole,
+    #[serde(with = "Since::<5>")]
+    pub reactors: Vec<ImportedReactor>,
+    /// The stored message that takes this state; `None` for a new one.
+    #[serde(with = "Since::<5>")]
+    pub updates: Option<Position>,
+}
+
+/// A user who is known to have reacted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportedReactor {
+    /// The index in the message's `reactions`.
+    pub reaction: usize,
+    pub user: UserId,
+    /// Set by [`ImportedMessage::set_numbers`].
+    pub number: UserNumber,
 }
 
 impl ImportedMessage {
@@ -132,13 +189,14 @@ impl ImportedMessage {
         1 + u64::from(self.thread.is_some() && self.hole == Hole::None)
     }
 
-    /// The users who need a number: its sender and its targets, unless they are erased.
+    /// The users who need a number: its sender, its targets and its reactors, unless they are erased.
     pub fn users(&self) -> impl Iterator<Item = &UserId> {
-        let users = self.sender.iter().chain(self.targets());
+        let reactors = self.reactors.iter().map(|reactor| &reactor.user);
+        let users = self.sender.iter().chain(self.targets()).chain(reactors);
         users.filter(|user| user.as_str() != ERASED_NAME)
     }
 
-    /// Sets the numbers of its sender and its targets. `number_of` is called for [`Self::users`].
+    /// Sets the numbers of its users. `number_of` is called for [`Self::users`].
     pub fn set_numbers(&mut self, number_of: impl Fn(&UserId) -> UserNumber) {
         let number = |user: &UserId| (user.as_str() != ERASED_NAME).then(|| number_of(user));
         let sender = self.sender.as_ref();
@@ -146,6 +204,9 @@ impl ImportedMessage {
         if let Some(stored) = self.qualities.as_deref_mut() {
             let targets = stored.said.targets.iter();
             stored.target_numbers = targets.map(|user| number(user).unwrap_or_default()).collect();
+        }
+        for reactor in &mut self.reactors {
+            reactor.number = number(&reactor.user).unwrap_or_default();
         }
     }
 
@@ -187,9 +248,28 @@ impl ImportedMessage {
             _ if !self.reactions.iter().all(|(_, count)| is_count(*count)) => {
                 ("reactions", "a count is from 1 to 4294967295")
             }
-            _ => return Ok(()),
+            _ => return self.check_reactors(),
         };
         Err(InvalidMessage::new(field, text))
+    }
+
+    fn check_reactors(&self) -> Result<(), InvalidMessage> {
+        let mut unnamed = Vec::from_iter(self.reactions.iter().map(|(_, count)| *count));
+        let mut seen = BTreeSet::new();
+        for ImportedReactor { reaction, user, .. } in &self.reactors {
+            let text = match unnamed.get_mut(*reaction).filter(|count| **count > 0) {
+                _ if seen.len() == REACTORS_MAX => format!("a message names at most {REACTORS_MAX} reactors"),
+                _ if user.as_str() == ERASED_NAME => "an erased user has no reactions".to_owned(),
+                _ if !seen.insert((reaction, user)) => format!("a reaction names {user} twice"),
+                None => "a reaction has more `users` than its `count`".to_owned(),
+                Some(count) => {
+                    *count -= 1;
+                    continue;
+                }
+            };
+            return Err(InvalidMessage::new("reactions", text));
+        }
+        Ok(())
     }
 
     fn check_content(&self) -> Result<(), InvalidMessage> {
@@ -224,5 +304,70 @@ impl ImportedMessage {
     fn targets(&self) -> &[UserId] {
         let options = self.qualities.as_deref();
         options.map_or(&[], |stored| stored.said.targets.as_slice())
+    }
+}
+
+/// What an importer notes about its work, so that a later run can tell its own changes from those of others. The cluster does not
+/// interpret a record, and removes it with the erasure of its user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportRecord {
+    pub key: String,
+    /// The second part of the key; 0 for no user.
+    pub user: UserNumber,
+    /// In a write, an empty value removes the record.
+    pub value: String,
+}
+
+impl ImportRecord {
+    /// Checks a key, a prefix of keys, or a value.
+    pub fn check_text(text: &str) -> Result<(), String> {
+        let is_valid =
+            text.len() <= RECORD_TEXT_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_graphic());
+        let problem =
+            || format!("keys and values have at most {RECORD_TEXT_BYTES_MAX} visible ASCII characters");
+        is_valid.then_some(()).ok_or_else(problem)
+    }
+}
+
+/// A request of an app's importer to the shard with its records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImporterRequest {
+    /// The next [`RECORDS_MAX`] records whose keys have a prefix. Answered with `Records`.
+    Read {
+        app: AppId,
+        prefix: String,
+        after: Option<(String, UserNumber)>,
+    },
+    /// Writes up to [`RECORDS_MAX`] records atomically. Answered with `Done`.
+    Write { app: AppId, records: Vec<ImportRecord> },
+    /// Answered with `Limits`.
+    Limits { app: AppId },
+}
+
+/// The limits of an import that depend on a node's settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportLimits {
+    /// 0 if the cluster takes no uploads.
+    pub file_bytes: u64,
+    /// For a group without a limit of its own.
+    pub channels: u32,
+}
+
+/// The payload of [`Reply::Importer`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImporterReply {
+    Records(Vec<ImportRecord>),
+    Limits(ImportLimits),
+}
+
+impl From<ImporterRequest> for Request {
+    fn from(request: ImporterRequest) -> Self {
+        Self::Importer(Box::new(request))
+    }
+}
+
+impl From<ImporterReply> for Reply {
+    fn from(reply: ImporterReply) -> Self {
+        Self::Importer(Box::new(reply))
     }
 }

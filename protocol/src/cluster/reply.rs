@@ -413,4 +413,10 @@ pub enum Reply {
     /// Reply to `Names`.
     #[doc(hidden)]
     Names(Box<super::names::NamesReply>),
+    /// Reply to `Importer`.
+    #[doc(hidden)]
+    Importer(Box<super::import::ImporterReply>),
+    /// Reply to `UserContent`.
+    #[doc(hidden)]
+    UserContent(super::user_content::ContentPage),
 }

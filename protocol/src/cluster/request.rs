@@ -92,6 +92,9 @@ pub enum Request {
     /// About the search for members and users.
     #[doc(hidden)]
     Names(Box<super::names::NamesRequest>),
+    /// About the records and limits of imports.
+    #[doc(hidden)]
+    Importer(Box<super::import::ImporterRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.
@@ -629,6 +632,9 @@ pub enum ShardRequest {
     /// Makes a session shard tell a user's devices that a row of their lists has changed. Not from edges.
     #[doc(hidden)]
     RowChanged(super::RowChange),
+    /// A page of one user's messages or reactions on a message shard. Linearizable; not from edges.
+    #[doc(hidden)]
+    UserContent(super::user_content::ContentQuery),
 }
 
 impl ShardRequest {

@@ -2,6 +2,7 @@
 //!
 //! [`Request::spec`](super::Request::spec) declares them in one exhaustive table, `spec/table.rs`. Internal to the servers.
 
+mod features;
 mod nested;
 mod table;
 

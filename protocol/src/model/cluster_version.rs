@@ -187,6 +187,8 @@ gates! {
     stores_invitations: V5;
     /// Whether management shards index the names of their users, and record changes of profiles as events.
     indexes_names: V5;
+    /// Whether imports can update messages, name reactors and keep records, and whether the app's changes leave an import's time alone.
+    reconciles_imports: V5;
 }
 
 impl fmt::Display for ClusterVersion {

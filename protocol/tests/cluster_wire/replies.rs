@@ -90,7 +90,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Devices(DeviceReply::SignedOut { at_ms: 1 })],
         vec![push::PushReply::Saved { superseded: false }.into()],
         vec![events::EventsReply::Ahead.into()],
-        vec![super::reports::reply(), Reply::Anchor(POSITION)],
+        vec![super::reports::reply(), Reply::Anchor(POSITION), content_page()],
         vec![suspensions::SuspensionReply::Set(true).into()],
         vec![invitations::InvitationReply::List(Vec::new()).into()],
         vec![names::NamesReply::DisplayNames(Vec::new()).into()],
@@ -100,6 +100,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Files(Box::new(files::FilesReply::Upload(None)))],
         vec![Reply::Search(Box::new(search::SearchReply::Status(Vec::new())))],
         vec![Reply::Import(import::ImportReply::Imported(POSITION))],
+        vec![import::ImporterReply::Records(Vec::new()).into()],
         super::slow_log::replies(),
         vec![Reply::Reactions(super::reactions::changed())],
         vec![Reply::Indexed(Box::new(threads::IndexedPage {
@@ -827,4 +828,20 @@ fn nodes() -> Vec<NodesReply> {
             next: "advice".into(),
         }),
     ]
+}
+
+fn content_page() -> Reply {
+    use user_content::{Content, ContentItem, ContentPage};
+    let like = throng_protocol::model::ReactionName::new("like").expect("valid");
+    let message = Content::Message(Box::new(entries().remove(0)));
+    let items = [message, Content::Reactions(POSITION.seq, vec![like])].map(|content| ContentItem {
+        group: group(),
+        channel: channel(),
+        epoch: EPOCH,
+        content,
+    });
+    Reply::UserContent(ContentPage {
+        items: items.into(),
+        next: Some((CHANNEL, POSITION.seq)),
+    })
 }

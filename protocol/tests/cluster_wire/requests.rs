@@ -502,7 +502,19 @@ fn writes() -> Vec<ShardRequest> {
             notices: super::reactions::notices(),
         },
         ShardRequest::RowChanged(row_change()),
+        content_query(user_content::ContentKind::Messages),
+        content_query(user_content::ContentKind::Reactions),
     ]
+}
+
+fn content_query(kind: user_content::ContentKind) -> ShardRequest {
+    ShardRequest::UserContent(user_content::ContentQuery {
+        app: app(),
+        number: NUMBER,
+        kind,
+        from: (CHANNEL, POSITION.seq),
+        limit: 300,
+    })
 }
 
 fn read() -> UserRead {

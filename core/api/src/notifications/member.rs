@@ -29,6 +29,9 @@ pub struct MemberNotifications {
     effective: EffectiveLevel,
     /// The level with quiet hours, which decides whether a message notifies.
     current: EffectiveLevel,
+    /// Only for a group: the numbers of the channels for which the member has stored a setting, which may have expired. Omitted if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    channel_numbers: Vec<String>,
 }
 
 /// A member's new setting.
@@ -237,7 +240,12 @@ async fn levels(
         None => preferences.group,
     };
     let (level, until_ms) = setting_fields(setting, at_ms);
+    let stored = settings.groups.get(group);
+    let stored =
+        stored.filter(|stored| resolved.channel.is_none() && stored.since == resolved.defaults.since);
+    let channels = stored.into_iter().flat_map(|stored| stored.channels.keys());
     Ok(Json(MemberNotifications {
+        channel_numbers: channels.map(|number| number.0.to_string()).collect(),
         level,
         until_ms,
         effective: preferences.level(at_ms, None).into(),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::import::ImportRecord;
 use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{DeliverySettings, DisplayInfoUpdate, UserProfileUpdate};
 use throng_protocol::encoding::{self, Since};
@@ -213,6 +214,9 @@ pub enum ManagementCommand {
     /// A step of the backfill of the index of names. Reply: [`Reply::Purged`].
     #[doc(hidden)]
     IndexNames(Box<IndexNames>),
+    /// Writes and removes records of an app's importer. Reply: `Done`.
+    #[doc(hidden)]
+    WriteImportRecords { app: AppId, records: Vec<ImportRecord> },
 }
 
 impl ManagementCommand {
@@ -258,6 +262,7 @@ impl ManagementCommand {
             Self::Bans(command) => command.spec(),
             Self::AnnounceSuspension(_) | Self::IndexNames(_) => Spec::internal(ClusterVersion::V5),
             Self::Joins(command) => command.spec(),
+            Self::WriteImportRecords { app, .. } => Spec::app(ClusterVersion::V5, app),
             Self::Capped(CappedCommand { app, group, change }) => match change {
                 CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(v3, app, group),
                 CappedChange::SetCap(_) => setting(v3, app, group, None),

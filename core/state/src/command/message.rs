@@ -131,8 +131,11 @@ impl MessageCommand {
                 Spec::group(ClusterVersion::V5, &update.claims.app, &update.claims.group)
             }
             Self::Import(import) => {
-                Spec::group(ClusterVersion::V4, &import.request.app, &import.request.group)
-                    .priority(Priority::Low)
+                let since = match import.request.reconciles() {
+                    true => ClusterVersion::V5,
+                    false => ClusterVersion::V4,
+                };
+                Spec::group(since, &import.request.app, &import.request.group).priority(Priority::Low)
             }
         }
     }

@@ -99,6 +99,8 @@ parsers! {
     pub(crate) fn invitation_code(INVITATION after &str, &str) -> &str;
     /// The term and the user of a key of [`name_term`].
     pub(crate) fn name_term_of(NAME_TERM after &str) -> (&str, UserNumber);
+    /// The key and the user in a key of [`import_record`].
+    pub(crate) fn import_record_of(IMPORT_RECORD after &str) -> (&str, UserNumber);
     /// The channel and seq of a key of [`report`].
     pub(crate) fn report_position(REPORT) -> (ChannelNumber, Seq);
     /// The message of a key of [`annotations`].

@@ -139,6 +139,13 @@ pub(crate) fn name_terms(app: &AppId, prefix: &str, after: Option<(&str, UserNum
     (from.unwrap_or_default().max(first), to)
 }
 
+/// An app's import records whose key has a prefix, after a position.
+pub(crate) fn import_records(app: &AppId, prefix: &str, after: Option<&(String, UserNumber)>) -> Range {
+    let (first, to) = prefixed(&key!(IMPORT_RECORD, app, prefix.as_bytes()));
+    let from = after.map(|(key, user)| successor(&import_record(app, key, *user)));
+    (from.unwrap_or_default().max(first), to)
+}
+
 /// A group's bans of users with a greater number.
 pub(crate) fn bans_after(group: GroupRef<'_>, after: UserNumber) -> Range {
     range_after(&ban(group, after), &ban(group, UserNumber(u64::MAX)))

@@ -120,6 +120,13 @@ pub(super) fn key_end(key: &[u8], _: &[u8], refs: &mut References) -> Read {
     Ok(())
 }
 
+pub(super) fn import_record(key: &[u8], value: &[u8], refs: &mut References) -> Read {
+    match last_number(key) {
+        Some(0) => Ok(()),
+        _ => key_end(key, value, refs),
+    }
+}
+
 pub(super) fn user(key: &[u8], value: &[u8], refs: &mut References) -> Read {
     let number = UserRecord::decode(key, value)?.number;
     refs.in_app(key)

@@ -399,6 +399,9 @@ tables! {
     /// The backfill progress of that index.
     NAME_BACKFILL = 0xbb: pub(crate) fn name_backfill() -> NameBackfillRecord,
         on Management, since V5, owner Shard, users Nobody;
+    /// A note of an app's importer about a user, or about nobody under the number 0.
+    IMPORT_RECORD = 0xbc: pub(crate) fn import_record(app: &AppId, key: &str, user: UserNumber) -> ImporterRecord,
+        on Management, since V5, owner App(RESTORABLE), users Numbers(Scan, read::import_record);
     /// The last change of any app's moderation.
     MODERATION_VERSION = 0xc0: pub(crate) fn moderation_version() -> ModerationVersionRecord,
         on Meta, since V4, owner Shard, users Nobody;

@@ -11,6 +11,7 @@ use throng_protocol::model::{ClusterVersion, EntryKind, GrantClaims, Permissions
 use super::ApplyContext;
 use super::access;
 use super::dedupe::{self, KeyLookup};
+use super::import;
 use super::retention::timers;
 use super::rights::{self, GrantCheck};
 use super::shard_clock::KeyTime;
@@ -41,6 +42,7 @@ pub(super) struct EntryRequest<'a> {
     pub permission: Permissions,
     /// Whether a mute forbids the request, as it does for messages, edits and extensions.
     pub mute_applies: bool,
+    pub kind: EntryKind,
 }
 
 /// The result of a successful admission.
@@ -76,7 +78,7 @@ impl EntryRequest<'_> {
             );
             return Err(EarlyExit::refused(Code::Forbidden, text));
         }
-        let tail: TailRecord = read_present(view, &keys::tail(channel))?;
+        let mut tail: TailRecord = read_present(view, &keys::tail(channel))?;
         let ts = tail.last_ts.advance(Ts::from_millis(self.proposed_ms));
         let ts = if injected_bug!("ts_without_max") {
             Ts::from_millis(self.proposed_ms)
@@ -125,6 +127,9 @@ impl EntryRequest<'_> {
                 self.proposed_ms
             };
         self.check_age(now_ms, ts)?;
+        tail.has_imported_time = self.may_be_old(tail.head) && tail.is_importing(&log);
+        let old_ts = tail.last_ts.advance(Ts::default());
+        let ts = if tail.has_imported_time { old_ts } else { ts };
         Ok(AdmitOutcome::New(Box::new(NextEntry {
             log,
             ts,
@@ -132,6 +137,16 @@ impl EntryRequest<'_> {
             key_time,
             idempotency_key,
         })))
+    }
+
+    /// Whether the entry after `head` may take the time of an import. An edit's time tells readers whether it is superseded, so only
+    /// those of imports, which pages recognise, may be old.
+    fn may_be_old(&self, head: Seq) -> bool {
+        match self.kind {
+            EntryKind::Message => false,
+            EntryKind::Modify => self.id == import::change_id(head),
+            _ => true,
+        }
     }
 
     /// Refuses a first attempt that is too old or in the future. Together with [`dedupe::lookup`], this guarantees that a retry is never
@@ -292,6 +307,12 @@ impl NextEntry {
 }
 
 impl TailRecord {
+    /// Whether an import may continue. Changes and publications then take the log's time, because the current one would shut out all
+    /// older messages. Only the app can make them, since the channel is archived.
+    pub(super) fn is_importing(&self, log: &LogRecord) -> bool {
+        self.has_imported_time && log.archived
+    }
+
     /// Whether the unread index covers the entry at `seq`.
     pub(crate) fn is_indexed(&self, seq: Seq) -> bool {
         self.tallied != Seq(0) && seq >= self.tallied
@@ -393,7 +414,7 @@ impl EntryRecord {
     }
 
     /// Whether the entry adds to the log's shared unread count: an untargeted message that was not sent as uncounted.
-    fn counts_as_unread(&self) -> bool {
+    pub(super) fn counts_as_unread(&self) -> bool {
         let is_excluded =
             |options: &StoredOptions| options.is_uncounted() || !options.said.targets.is_empty();
         let is_silent = self.qualities.as_deref().is_some_and(is_excluded);

@@ -144,6 +144,7 @@ fn entry_request<'a>(message: &'a AppendMessage, hashes: &'a dyn Fn() -> Hashes)
         hashes,
         permission: permission(message),
         mute_applies: true,
+        kind: EntryKind::Message,
     }
 }
 

@@ -233,6 +233,7 @@ fn entry_request<'a>(message: &'a ChangeMessage, hashes: &'a dyn Fn() -> Hashes)
             Change::Recall | Change::Delete => Permissions::NONE,
         },
         mute_applies: matches!(kind, EntryKind::Modify | EntryKind::Expand),
+        kind,
     }
 }
 

@@ -4,9 +4,11 @@
 //! would shut out all older messages. Imported messages are silent, count as unread for nobody, and have neither an idempotency record
 //! nor a mention record.
 
-use throng_protocol::cluster::import::{ImportReply, ImportedMessage, InvalidMessage, MESSAGES_MAX};
+mod update;
+
+use throng_protocol::cluster::import::{ImportReply, ImportRequest, ImportedMessage, InvalidMessage};
 use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::{Position, Seq, Ts, UserNumber};
+use throng_protocol::ids::{ClientMessageId, Position, Seq, Ts, UserNumber};
 use throng_protocol::model::{Annotations, EntryKind, Hole, Quote, StoredOptions};
 
 use super::shard_clock::KeyTime;
@@ -19,31 +21,37 @@ use crate::limits::EXPIRED_PER_APPEND_MAX;
 use crate::outbox::app_user;
 use crate::outcome::{EarlyExit, Outcome};
 use crate::record::{
-    AnnotationsRecord, ChangeStateRecord, EntryRecord, JournalRecord, LogRecord, ReactionCountEntry,
-    ReplyRecord, TailRecord, read, read_present,
+    AnnotationsRecord, ChangeStateRecord, EntryRecord, JournalRecord, LogRecord, ReplyRecord, TailRecord,
+    read, read_present,
 };
 use crate::reply::Reply;
 use crate::tombstone::{is_erased, redact_erased};
 use crate::view::View;
 
-/// Appends all messages of a batch, or none.
+/// Appends or updates all messages of a batch, or none.
 pub(super) fn import(cx: &ApplyContext<'_>, command: &ImportCommand, effects: &mut Effects) -> Outcome {
     let request = &command.request;
-    if !(1..=MESSAGES_MAX).contains(&request.messages.len()) {
-        let text = format!("a batch has 1 to {MESSAGES_MAX} messages");
-        return Err(EarlyExit::refused(Code::InvalidField, text));
-    }
+    ImportRequest::check(&request.messages).map_err(|text| EarlyExit::refused(Code::InvalidField, text))?;
     let log = read::<LogRecord>(cx.view, &keys::log(request.channel))?
         .filter(|log| log.info.app == request.app && log.info.group == request.group)
         .ok_or_else(|| EarlyExit::refused(Code::ChannelUnknown, "the channel is not on this shard"))?;
     let tail: TailRecord = read_present(cx.view, &keys::tail(request.channel))?;
     let epoch = log.epoch;
     let mut seq = tail.head;
-    if request.after != seq || request.epoch.is_some_and(|expected| expected != epoch) {
+    let appends = request.messages.iter().all(|message| message.updates.is_none());
+    if (appends && request.after != seq) || request.epoch.is_some_and(|expected| expected != epoch) {
         return Ok(Reply::Import(ImportReply::Conflict(Position { epoch, seq })));
     }
     let key_time = KeyTime::last(cx.view, tail.last_ts)?;
     let mut batch = Batch::new(cx.view, effects);
+    // The caller has read the whole log, and so vouches for one that was imported at an earlier cluster version.
+    if !appends && request.after == seq && log.archived && !tail.has_imported_time {
+        let tail = TailRecord {
+            has_imported_time: true,
+            ..tail
+        };
+        batch.put(&keys::tail(request.channel), &tail)?;
+    }
     for (number, message) in (0..).zip(&request.messages) {
         let item = ImportItem {
             log: &log,
@@ -53,6 +61,11 @@ pub(super) fn import(cx: &ApplyContext<'_>, command: &ImportCommand, effects: &m
             number,
             message,
         };
+        if let Some(position) = message.updates {
+            item.update(&mut batch, cx.bounds, position)?;
+            seq = read_present::<TailRecord>(&batch, &keys::tail(request.channel))?.head;
+            continue;
+        }
         batch.run(|view, effects| item.append(view, effects))?;
         if let Some(root) = message.thread.filter(|_| message.hole == Hole::None) {
             batch.run(|view, effects| item.publish(view, root.seq, effects))?;
@@ -64,6 +77,11 @@ pub(super) fn import(cx: &ApplyContext<'_>, command: &ImportCommand, effects: &m
         "the imported entries are contiguous and end at the position in the reply"
     );
     Ok(Reply::Import(ImportReply::Imported(Position { epoch, seq })))
+}
+
+/// The idempotency key of an update's change that follows `head`. Erasures and bans use other ranges.
+pub(super) fn change_id(head: Seq) -> ClientMessageId {
+    ClientMessageId((u64::MAX / 4).wrapping_sub(head.0))
 }
 
 /// One message of a batch.
@@ -85,6 +103,7 @@ impl ImportItem<'_> {
         let channel = self.log.info.number;
         message.check(self.now_ms).map_err(|error| self.invalid(error))?;
         let mut tail = self.tail(view, effects)?;
+        tail.has_imported_time = effects.level().reconciles_imports();
         let seq = tail.head.next();
         let last_ms = tail.last_ts.millis();
         if message.at_ms < last_ms {
@@ -213,24 +232,17 @@ impl ImportItem<'_> {
         if let Some(root) = message.thread {
             effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord::default());
         }
-        // Each total gets a revision and a generation, as if by one reactor. Removals and erasures subtract only recorded reactors.
-        let counts = message.reactions.iter().cloned().zip(1..);
-        let counts = counts.map(|((reaction, count), generation)| ReactionCountEntry {
-            reaction,
-            generation,
-            count,
-        });
-        let live = AnnotationsRecord {
-            counts: counts.collect(),
-            revision: message.reactions.len() as u64,
+        let mut live = AnnotationsRecord {
             pinned_ms: message.pinned_ms.unwrap_or(0),
             ..AnnotationsRecord::default()
         };
+        live.import(view, (channel, seq), self.index, message, effects)?;
         if live != AnnotationsRecord::default() {
             effects.put(keys::annotations(channel, seq), &live);
         }
         let mut annotations = Annotations::default();
-        annotations.reactions.counts.clone_from(&message.reactions);
+        let counts = live.counts.iter().map(|item| (item.reaction.clone(), item.count));
+        annotations.reactions.counts = counts.collect();
         annotations.attachments.clone_from(&message.attachments);
         annotations.reactions.revision = live.revision;
         annotations.pinned_ms = live.pinned_ms;

@@ -74,6 +74,7 @@ pub(crate) fn empty_tail(level: ClusterVersion) -> TailRecord {
         changed: 0,
         spoken: Seq(0),
         exempt_from: Seq(0),
+        has_imported_time: false,
     }
 }
 

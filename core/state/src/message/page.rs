@@ -12,7 +12,7 @@ use throng_protocol::model::EntryKind;
 
 use super::changes::{change_states_in, redacted, render, seq_of};
 use super::search::partition_point;
-use super::{fence, fence_order, versions};
+use super::{fence, fence_order, import, versions};
 use crate::error::ApplyError;
 use crate::keys;
 use crate::limits::PAGE_SCAN_ENTRIES;
@@ -291,7 +291,10 @@ fn drop_repeated_bodies(entry: &mut Entry, entries: &mut [Entry]) -> usize {
             .annotations
             .as_ref()
             .map_or(0, |annotations| annotations.edited_ms);
-        if edited_ms > entry.ts.millis() || entries.iter().any(|other| other.seq == entry.target) {
+        // An imported edit is older than its own `edited_ms`.
+        let is_imported = entry.client_message_id == import::change_id(Seq(entry.seq.0.saturating_sub(1)));
+        let is_superseded = edited_ms > entry.ts.millis() && !is_imported;
+        if is_superseded || entries.iter().any(|other| other.seq == entry.target) {
             entry.body = Bytes::new();
         }
         return 0;

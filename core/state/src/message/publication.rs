@@ -216,6 +216,7 @@ pub(super) fn append(
         effects.delete(expired);
     }
     time.store(effects);
+    tail.has_imported_time = tail.is_importing(log);
     append_to(view, index, (log, tail), message, now_ms, effects)
 }
 
@@ -238,8 +239,9 @@ pub(super) fn append_to(
         last_change: last_change(view, channel, change_state.version)?,
         last_in_channel: last_in_channel(view, channel, tail.head)?,
     };
+    let entry_ms = if tail.has_imported_time { 0 } else { at_ms };
     let entry = EntryRecord {
-        ts: tail.last_ts.advance(Ts::from_millis(at_ms)),
+        ts: tail.last_ts.advance(Ts::from_millis(entry_ms)),
         index,
         kind: EntryKind::Expand,
         target,

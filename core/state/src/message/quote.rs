@@ -275,6 +275,8 @@ impl QuoteNotice<'_> {
             let mut tail: TailRecord = read_present(cx.view, &keys::tail(channel))?;
             // The import may still be running, and the current time would end it.
             let keeps_time = cx.level.imports_history() && self.is_for_import(cx.view, channel)?;
+            let keeps_time = keeps_time || tail.is_importing(&log);
+            tail.has_imported_time &= keeps_time;
             let at_ms = if keeps_time { 0 } else { self.at_ms };
             let entry = EntryRecord {
                 ts: tail.last_ts.advance(Ts::from_millis(at_ms)),

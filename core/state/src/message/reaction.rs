@@ -3,12 +3,13 @@
 //! A change appends no entry: it marks the message for a [publication](super::publication). Removing a reaction or a message drops only
 //! its counts, and leaves the unreachable reactors to the [purge](crate::purge).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use throng_planted::injected_bug;
 use throng_protocol::cluster::erased_user;
 use throng_protocol::cluster::events::EventType;
+use throng_protocol::cluster::import::ImportedMessage;
 use throng_protocol::cluster::reactions::ReactionState;
 use throng_protocol::cluster::reports::Stamp;
 use throng_protocol::code::Code;
@@ -29,7 +30,7 @@ use crate::record::{
     AnnotationsRecord, EventReference, IndexRecord, LogRecord, ReactionCountEntry, ReactionReference,
     ReactorRecord, Record as _, Stream, corrupt, read, read_present,
 };
-use crate::tombstone::{TombstonedSubject, redact_erased};
+use crate::tombstone::{TombstonedSubject, is_erased, redact_erased};
 use crate::view::View;
 
 /// The result of a [`ReactCommand`].
@@ -152,6 +153,64 @@ impl AnnotationsRecord {
         };
         effects.put(reactor.key(), &ReactorRecord { user, stamp });
         effects.put(reactor.index_key(), &IndexRecord {});
+        Ok(())
+    }
+
+    /// Replaces the reactions of the message at `seq` with imported ones. Erased users are left out, also from the totals.
+    pub(super) fn import(
+        &mut self,
+        view: &dyn View,
+        (channel, seq): (ChannelNumber, Seq),
+        index: u64,
+        message: &ImportedMessage,
+        effects: &mut Effects,
+    ) -> Outcome<()> {
+        let first = |generation| Reactor::new(channel, seq, generation, UserNumber(0));
+        let stamp = Stamp {
+            index,
+            at_ms: message.at_ms,
+        };
+        let mut counts = Vec::new();
+        for (number, (reaction, count)) in message.reactions.iter().enumerate() {
+            let (mut count, mut users) = (*count, BTreeMap::new());
+            for named in message.reactors.iter().filter(|named| named.reaction == number) {
+                if is_erased(view, named.number)? {
+                    count -= 1;
+                } else {
+                    users.insert(named.number, &named.user);
+                }
+            }
+            if let Some(stored) = self.find(reaction).filter(|stored| stored.count == count) {
+                let (from, to) = first(stored.generation).successors();
+                let found = view.scan(&from, &to, users.len() + 1)?;
+                let found = found.iter().filter_map(|(key, _)| Reactor::from_key(key));
+                if found.map(|reactor| reactor.user).eq(users.keys().copied()) {
+                    counts.push(stored.clone());
+                    continue;
+                }
+            }
+            if count == 0 {
+                continue;
+            }
+            // A total gets one revision and generation, as if by one reactor. Removals and erasures subtract only recorded reactors.
+            self.revision += 1;
+            for (number, user) in users {
+                let (reactor, user) = (Reactor::new(channel, seq, self.revision, number), user.clone());
+                effects.put(reactor.key(), &ReactorRecord { user, stamp });
+                effects.put(reactor.index_key(), &IndexRecord {});
+            }
+            counts.push(ReactionCountEntry {
+                reaction: reaction.clone(),
+                generation: self.revision,
+                count,
+            });
+        }
+        for stored in self.counts.clone() {
+            if !counts.contains(&stored) {
+                self.clear(first(stored.generation), effects);
+            }
+        }
+        self.counts = counts;
         Ok(())
     }
 

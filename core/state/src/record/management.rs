@@ -308,3 +308,9 @@ pub struct BlockedUserRecord {
     /// The blocked user's name.
     pub name: UserId,
 }
+
+/// Management: a value that an app's importer has stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImporterRecord {
+    pub value: String,
+}

@@ -80,6 +80,9 @@ pub struct TailRecord {
     /// The first change that was appended at cluster version 5; 0 for none.
     #[serde(with = "Since::<5>")]
     pub exempt_from: Seq,
+    /// Whether the log's time is still that of an imported message.
+    #[serde(with = "Since::<5>")]
+    pub has_imported_time: bool,
 }
 
 /// Message: an entry of a log, and the only copy of a message's body: an edit overwrites it, and the edit's own entry has no body. Its

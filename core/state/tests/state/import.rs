@@ -2,15 +2,16 @@
 
 use throng_protocol::cluster::erased_user;
 use throng_protocol::cluster::import::{
-    ERASED_SENDER, ImportReply, ImportRequest, ImportedMessage, message_id,
+    ERASED_SENDER, ImportRecord, ImportReply, ImportRequest, ImportedMessage, ImportedReactor, message_id,
 };
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{
-    Change, Hole, MessageOptions, Quote, ReactionAction, StoredOptions, StoredQuote,
+    Change, ClusterVersion, Hole, MessageOptions, Quote, ReactionAction, ReactionName, StoredOptions,
+    StoredQuote,
 };
-use throng_state::command::{ImportCommand, MessageCommand};
+use throng_state::command::{ImportCommand, ManagementCommand, MessageCommand};
 use throng_state::erasure::Task;
-use throng_state::record::{EntryRecord, Record as _, TailRecord};
+use throng_state::record::{EntryRecord, LogRecord, Record as _, TailRecord};
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, files, keys, query};
 
@@ -209,4 +210,84 @@ fn a_change_of_a_quoted_message_does_not_end_the_import() {
     let mut shard = with_recalled_original(quoting);
     let reply = shard.reply(&batch(8, vec![old(|_| ())]));
     assert_eq!(reply, Reply::Import(ImportReply::Imported(at_seq(9))));
+}
+
+pub fn record(user: u64, value: &str) -> Command {
+    let records = vec![ImportRecord {
+        key: "source/key".to_owned(),
+        user: UserNumber(user),
+        value: value.to_owned(),
+    }];
+    Command::Management(ManagementCommand::WriteImportRecords { app: app(), records })
+}
+
+fn set_archived(shard: &mut MapView, archived: bool) {
+    let key = keys::log(C);
+    let log = LogRecord::decode(&key, &shard.records[&key]).expect("a log");
+    let log = LogRecord { archived, ..log }.encode(ClusterVersion::V5);
+    shard.records.insert(key, log);
+}
+
+/// An archived channel with two messages, to the first of which user 1 has reacted.
+fn importing() -> MapView {
+    let mut shard = message_shard_at(2, 5);
+    set_archived(&mut shard, true);
+    let reacted = old(|message| react(message, "a"));
+    let reply = shard.reply(&batch(0, vec![reacted, old(|_| ())]));
+    assert_eq!(reply, Reply::Import(ImportReply::Imported(at_seq(2))));
+    shard
+}
+
+fn react(message: &mut ImportedMessage, name: &str) {
+    message.reactions = vec![(named(name), 2)];
+    message.reactors = vec![ImportedReactor {
+        reaction: 0,
+        user: user(1),
+        number: UserNumber(0),
+    }];
+}
+
+fn update(text: &'static str, edited_ms: u64, reaction: &str) -> Command {
+    let message = old(|message| {
+        (message.updates, message.body, message.edited_ms) = (Some(at_seq(1)), text.into(), Some(edited_ms));
+        react(message, reaction);
+    });
+    batch(0, vec![message])
+}
+
+/// The body, the time of the edit and the reactions of the first message.
+fn first(shard: &mut MapView) -> (String, u64, Vec<(ReactionName, u64)>) {
+    publish(shard, NOW + 60_000);
+    let entry = shown(shard).remove(0);
+    let annotations = entry.annotations.unwrap_or_default();
+    let body = String::from_utf8_lossy(&entry.body).into_owned();
+    (body, annotations.edited_ms, annotations.reactions.counts)
+}
+
+#[test]
+fn updates_and_an_erasure_leave_an_archived_log_open_to_older_messages() {
+    let shard = &mut importing();
+    let reply = shard.reply(&update("new", THEN + 5, "b"));
+    assert_eq!(first(shard), ("new".to_owned(), THEN + 5, vec![(named("b"), 2)]));
+    unchanged(shard, &update("new", THEN + 5, "b"), &reply);
+    unchanged(shard, &update("older", THEN + 4, "b"), &reply);
+    shard.reply(&Command::Erase(erasure(Task::Scrub, &[1], false)));
+    assert_eq!(first(shard).2, [(named("b"), 1)]);
+    shard.reply(&Command::Erase(erasure(Task::Scrub, &[1], true)));
+    let entries = shown(shard);
+    assert_eq!([entries[0].hole, entries[1].hole], [Hole::Deleted; 2]);
+    let head = entries.len() as u64;
+    let reply = shard.reply(&batch(head, vec![old(|message| message.sender = None)]));
+    assert_eq!(reply, Reply::Import(ImportReply::Imported(at_seq(head + 1))));
+}
+
+#[test]
+fn after_the_switch_a_reactor_can_withdraw_and_an_update_changes_only_the_content() {
+    let shard = &mut importing();
+    set_archived(shard, false);
+    let removal = reaction(1, 1, "a", ReactionAction::Remove);
+    shard.reply(&Command::Message(MessageCommand::React(removal)));
+    shard.reply(&update("new", THEN + 5, "a"));
+    assert_eq!(first(shard), ("new".to_owned(), THEN + 5, vec![(named("a"), 1)]));
+    assert!(shown(shard).last().is_some_and(|entry| entry.ts.millis() >= NOW));
 }

@@ -45,6 +45,7 @@ fn a_channel_opens_with_an_empty_log() {
         expired: Seq(0),
         due: Ts(0),
         exempt_from: Seq(0),
+        has_imported_time: false,
     };
     assert_eq!(
         shard.run(&deliver(1, info(1))),
@@ -158,6 +159,7 @@ fn a_message_is_stored_once_with_its_key_and_the_new_head() {
         expired: Seq(0),
         due: ms(NOW),
         exempt_from: Seq(0),
+        has_imported_time: false,
     };
     assert_eq!(
         effects,

@@ -90,6 +90,7 @@ impl State {
             | Request::Files(_)
             | Request::Search(_)
             | Request::Import(_)
+            | Request::Importer(_)
             | Request::Receipts(_)
             | Request::Threads(_)
             | Request::Reports(_)
@@ -281,6 +282,7 @@ impl State {
             | ShardRequest::Blocks(_)
             | ShardRequest::CheckBlocks(_)
             | ShardRequest::Directory { .. }
+            | ShardRequest::UserContent(_)
             | ShardRequest::Inbox(_)
             | ShardRequest::Inventory(_) => Ok(Reply::Done),
             ShardRequest::GroupChanges { .. } => Ok(Reply::GroupChanges {

@@ -9,6 +9,7 @@ use super::{ADMIN, ALL, CORE, EDGE, ENTRY_BYTES, Feature, NOT_EDGE, Peers, Queue
 use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::files::FilesRequest;
+use crate::cluster::import::ImporterRequest;
 use crate::cluster::inbox::InboxRequest;
 use crate::cluster::invitations::{InvitationRequest, JoinPolicy};
 use crate::cluster::moderation::ModerationRequest;
@@ -29,95 +30,12 @@ use crate::cluster::{
     NodesRequest, NotifyRequest, ProfileRequest, Request, Requester, RuleChange, ShardRequest,
     UpgradeRequest, UserRequest,
 };
+use crate::model::Permissions;
 use crate::model::ids::{AppId, GroupId};
 use crate::model::limits::PAGE_BYTES_TARGET;
 use crate::model::rate_limit::Target;
-use crate::model::{ClusterVersion, Permissions};
 
 const META: Route<'_> = Route::Shard(META_SHARD);
-
-#[doc(hidden)]
-impl Feature {
-    pub const ATTRIBUTION: Self = Self::new(
-        ClusterVersion::attributes_sanctions,
-        "`staff`, `reason` and `locked` need",
-    )
-    .on_entry();
-    pub const BANS: Self = Self::new(ClusterVersion::stores_bans, "bans need");
-    pub const BLOCKS: Self = Self::new(
-        ClusterVersion::enforces_blocks_everywhere,
-        "checks of blocks need",
-    )
-    .on_entry();
-    pub const BULK_REMOVAL: Self = Self::new(ClusterVersion::removes_in_bulk, "bulk removal needs");
-    pub const CAPPED: Self = Self::new(
-        ClusterVersion::caps_groups,
-        "capped groups, direct chats and blocks need",
-    );
-    pub const DELIVERY: Self = Self::new(ClusterVersion::stores_delivery_policies, "delivery policies need");
-    pub const EDIT_PUSH: Self = Self::new(ClusterVersion::announces_edits, "`notify` needs").on_entry();
-    pub const EVENTS: Self = Self::new(ClusterVersion::records_events, "events need").on_entry();
-    pub const EVIDENCE: Self = Self::new(
-        ClusterVersion::keeps_report_evidence,
-        "the evidence and filters of reports need",
-    )
-    .on_entry();
-    pub const FOLLOWED_THREADS: Self = Self::new(ClusterVersion::follows_threads, "followed threads need");
-    pub const IMPORT: Self = Self::new(ClusterVersion::imports_history, "history import needs").on_entry();
-    pub const INVITATIONS: Self = Self::new(
-        ClusterVersion::stores_invitations,
-        "private groups and invitations need",
-    )
-    .on_entry();
-    pub const KEY_LOCKS: Self = Self::new(
-        ClusterVersion::protects_extensions,
-        "locks of extension keys need",
-    )
-    .on_entry();
-    pub const LIST_INTERVALS: Self = Self::new(
-        ClusterVersion::stores_list_intervals,
-        "list update intervals need",
-    );
-    pub const MODERATION: Self = Self::new(
-        ClusterVersion::stores_moderation_policies,
-        "word lists and hooks need",
-    )
-    .on_entry();
-    pub const NAME_SEARCH: Self = Self::new(
-        ClusterVersion::indexes_names,
-        "the search for members and users needs",
-    )
-    .on_entry();
-    pub const NAME_REVIEWS: Self =
-        Self::new(ClusterVersion::reviews_names, "`review_names` needs").on_entry();
-    pub const WORD_PATTERNS: Self = Self::new(
-        ClusterVersion::stores_word_patterns,
-        "`exceptions` and `wildcards` need",
-    )
-    .on_entry();
-    pub const FILES: Self = Self::new(ClusterVersion::stores_files, "attachments need");
-    pub const NOTIFY: Self = Self::new(
-        ClusterVersion::stores_notification_settings,
-        "notification settings need",
-    );
-    pub const PRESENCE: Self = Self::new(ClusterVersion::stores_delivery_policies, "presence needs");
-    pub const PROFILES: Self =
-        Self::new(ClusterVersion::stores_profiles, "profiles and app settings need").on_entry();
-    pub const PUSH: Self = Self::new(ClusterVersion::supports_push, "push needs");
-    pub const RATE_LIMITS: Self =
-        Self::new(ClusterVersion::stores_rate_limits, "rate limits need").on_entry();
-    pub const REACT: Self = Self::new(
-        ClusterVersion::protects_extensions,
-        "the permission `react` needs",
-    )
-    .on_entry();
-    pub const REACTIONS: Self = Self::new(ClusterVersion::stores_annotations, "reactions need");
-    pub const RECEIPTS: Self = Self::new(ClusterVersion::shares_receipts, "read receipts need");
-    pub const REPORTS: Self = Self::new(ClusterVersion::stores_reports, "reports need");
-    pub const SEARCH: Self = Self::new(ClusterVersion::supports_search, "search needs");
-    pub const SUSPENSIONS: Self = Self::new(ClusterVersion::suspends_users, "suspensions need").on_entry();
-    pub const THREADS: Self = Self::new(ClusterVersion::indexes_threads, "threads and pins need");
-}
 
 /// Edges act for users, who need their own permission in the group. The app itself uses the Server API of a core node.
 fn edge_if(is_for_user: bool) -> Peers {
@@ -151,8 +69,10 @@ impl Request {
             Self::Search(request) => request.spec(),
             Self::Suspensions(request) => request.spec(),
             Self::Names(request) => request.spec(),
+            Self::Importer(request) => request.spec(),
             Self::Import(request) => Spec::new(12, NOT_EDGE)
                 .requires(Feature::IMPORT)
+                .wire_13_if(request.reconciles(), Feature::RECONCILIATION)
                 .routed(Route::Shard(request.shard))
                 .charged_to(QueueOwner::Group(&request.app, &request.group)),
         }
@@ -242,6 +162,18 @@ impl InvitationRequest {
             Self::List { by: user } | Self::Preview { holder: user, .. } => row(*user).read_only(),
             Self::Policy { by } => row(Some(*by)).read_only(),
         }
+    }
+}
+
+impl ImporterRequest {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        let (Self::Read { app, .. } | Self::Write { app, .. } | Self::Limits { app }) = self;
+        // All of an app's records are on the shard of its webhooks.
+        Spec::new(13, NOT_EDGE)
+            .requires(Feature::RECONCILIATION)
+            .routed(Route::Webhooks(app))
+            .charged_to(QueueOwner::App(app))
     }
 }
 
@@ -407,6 +339,9 @@ impl ShardRequest {
                 }
             },
             Self::Directory { app, .. } => row(12, NOT_EDGE).charged_to(QueueOwner::App(app)),
+            Self::UserContent(query) => read(13, NOT_EDGE)
+                .requires(Feature::USER_CONTENT)
+                .charged_to(QueueOwner::App(&query.app)),
         }
     }
 }

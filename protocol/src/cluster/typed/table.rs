@@ -18,6 +18,7 @@ use crate::cluster::bans::{BanPage, BanReply, BanRequest};
 use crate::cluster::blocks::BlockPair;
 use crate::cluster::events::{ActiveWebhook, EventsOverview, EventsReply, EventsRequest, Webhook};
 use crate::cluster::files::{FilesReply, FilesRequest, SignedUpload, SignedUrls, VerifyReport};
+use crate::cluster::import::{ImportLimits, ImportRecord, ImporterReply, ImporterRequest};
 use crate::cluster::inbox::{InboxPage, InboxReply, InboxRequest, JournalPosition, MissedEntries};
 use crate::cluster::invitations::{
     GroupPreview, InvitationInfo, InvitationReply, InvitationRequest, JoinPolicy,
@@ -159,6 +160,13 @@ signatures! {
 }
 
 signatures! {
+    ImporterRequest => Request = Request::from;
+    Read -> Vec<ImportRecord> = boxed!(Importer, ImporterReply::Records(records) => records);
+    Write -> () = reply!(Reply::Done => ());
+    Limits -> ImportLimits = boxed!(Importer, ImporterReply::Limits(limits) => limits);
+}
+
+signatures! {
     NamesRequest => Request = Request::from;
     Members | Users -> NameMatches = boxed!(Names, NamesReply::Matches(matches) => matches);
     Terms -> TermPage = boxed!(Names, NamesReply::Terms(page) => page);
@@ -209,6 +217,7 @@ signatures! {
     Blocks -> Vec<(UserNumber, UserId)> = reply!(Reply::Blocks(users) => users);
     Directory -> (Vec<(UserId, UserNumber)>, Option<UserId>) = reply!(Reply::Directory { users, next } => (users, next));
     CheckBlocks -> Vec<BlockPair> = reply!(Reply::Blocked(blocks) => blocks);
+    UserContent -> user_content::ContentPage = reply!(Reply::UserContent(page) => page);
 }
 
 signatures! {

@@ -46,6 +46,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Files(_)
         | Request::Search(_)
         | Request::Import(_)
+        | Request::Importer(_)
         | Request::Suspensions(_)
         | Request::Names(_)
         | Request::Events(_) => {

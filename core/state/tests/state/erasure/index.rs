@@ -4,6 +4,8 @@ use std::cell::Cell;
 
 use proptest::test_runner::RngSeed;
 use sha2::{Digest as _, Sha256};
+use throng_protocol::cluster::user_content::{Content, ContentKind, ContentQuery};
+use throng_protocol::ids::AppId;
 use throng_protocol::limits::BLOCK_ENTRIES;
 use throng_protocol::model::{ReactionAction, Retention};
 use throng_state::command::{FileCommand, PinCommand, ReactCommand, ReportCommand, Upload};
@@ -338,6 +340,109 @@ fn the_reads_of_an_erasure_do_not_depend_on_the_data_of_others() {
     // A deletion updates one more level in two of the channel's segment trees.
     let [management, message, session] = reads(10);
     assert_eq!(reads(200), [management, message + 2, session]);
+}
+
+/// All pages of the content of [`GONE`], as pairs of a channel and a seq, with the most records that one page has read, and their sum.
+fn content(world: &World, app: &AppId, kind: ContentKind, limit: u32) -> (Vec<(String, u64)>, [usize; 2]) {
+    let (mut found, mut reads, mut next) = (Vec::new(), [0, 0], Some((ChannelNumber(0), Seq(0))));
+    while let Some(from) = next {
+        let (view, app, number) = (
+            Counting(&world.message, Cell::new(0)),
+            app.clone(),
+            UserNumber(GONE),
+        );
+        let page = query::user_content(
+            &view,
+            &ContentQuery {
+                app,
+                number,
+                kind,
+                from,
+                limit,
+            },
+        );
+        let page = page.expect("readable").expect("indexed");
+        assert!(page.items.len() <= limit as usize);
+        for item in page.items {
+            let seq = match item.content {
+                Content::Message(entry) => entry.seq,
+                Content::Reactions(seq, _) => seq,
+            };
+            found.push((item.channel.to_string(), seq.0));
+        }
+        (reads, next) = ([reads[0].max(view.1.get()), reads[1] + view.1.get()], page.next);
+    }
+    (found, reads)
+}
+
+#[test]
+fn a_users_content_has_nothing_of_others_and_its_reads_do_not_depend_on_them() {
+    let reads = |blocks: u64| {
+        let mut world = World::upgraded();
+        world.perform(&Action::Send(GONE, 0, None, Some(2), false));
+        world.perform(&Action::Send(1, 0, Some(GONE), Some(GONE), false));
+        world.perform(&Action::Edit(GONE, 0, 1, None));
+        world.fill(1, 0, blocks * BLOCK_ENTRIES);
+        world.fill(GONE, 1, 2);
+        world.fill(2, 1, blocks * BLOCK_ENTRIES);
+        (0..blocks).for_each(|back| world.perform_any((4, 1, 1, 0, back)));
+        world.perform_any((4, GONE, 1, 0, 0));
+        let at = |channel: &str, seq: u64| (channel.to_owned(), seq);
+        let (messages, reactions) = (
+            vec![at("a", 1), at("b", 1), at("b", 2)],
+            vec![at("a", world.head(0))],
+        );
+        [
+            (ContentKind::Messages, messages),
+            (ContentKind::Reactions, reactions),
+        ]
+        .map(|(kind, due)| {
+            let other_app = AppId::new("other").expect("valid");
+            assert_eq!(content(&world, &other_app, kind, 300).0, []);
+            assert_eq!(content(&world, &app(), kind, 1).0, due);
+            let (found, [_, reads]) = content(&world, &app(), kind, 300);
+            assert_eq!(found, due);
+            reads
+        })
+    };
+    assert_eq!(reads(1), reads(5));
+}
+
+#[test]
+fn a_users_older_messages_are_listed_after_the_backfill_in_pages_of_bounded_reads() {
+    let mut world = World::new();
+    let blocks = INDEX_BACKFILL_RECORDS_MAX as u64 / BLOCK_ENTRIES + 2;
+    for _ in 0..blocks {
+        world.fill(GONE, 0, 1);
+        world.fill(1, 0, BLOCK_ENTRIES - 1);
+    }
+    world.upgrade();
+    let (number, kind, from) = (
+        UserNumber(GONE),
+        ContentKind::Messages,
+        (ChannelNumber(0), Seq(0)),
+    );
+    let early = query::user_content(
+        &world.message,
+        &ContentQuery {
+            app: app(),
+            number,
+            kind,
+            from,
+            limit: 1,
+        },
+    );
+    assert_eq!(early.expect("readable"), None);
+    backfill(&mut world.message);
+    let (found, [most, sum]) = content(&world, &app(), kind, 300);
+    assert_eq!(found.len() as u64, blocks);
+    assert!(most < 1_100 && most < sum, "{most} of {sum}");
+
+    world.management.bounds.short_retentions = true;
+    world.message.bounds.short_retentions = true;
+    world.manage(&set_retention("a", last_entries(BLOCK_ENTRIES + 1)));
+    world.wait(1);
+    assert_eq!(content(&world, &app(), kind, 300).0, found[found.len() - 1..]);
 }
 
 #[test]

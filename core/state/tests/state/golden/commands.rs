@@ -125,6 +125,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::AnnounceSuspension(_) => "announce suspension",
         ManagementCommand::Joins(command) => super::invitations::name(&command.change),
         ManagementCommand::IndexNames(_) => "index names",
+        ManagementCommand::WriteImportRecords { .. } => "write import records",
         ManagementCommand::Bans(command) => super::bans::name(command),
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
@@ -197,7 +198,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::bans::commands());
     let commands = commands.chain(super::suspensions::commands());
     let commands = commands.chain(super::invitations::commands());
-    let commands = commands.chain([super::names::command()]);
+    let commands = commands.chain([super::names::command(), crate::import::record(300, "value")]);
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());

@@ -103,6 +103,8 @@ fn samples() -> Vec<Sample> {
     all.extend(super::suspensions::records());
     all.push(super::invitations::record());
     all.extend(super::names::records());
+    let value = "value".to_owned();
+    all.push(of(throng_state::record::ImporterRecord { value }));
     all.push(super::capped::record());
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());
@@ -337,6 +339,7 @@ fn of_logs() -> Vec<Sample> {
             changed: 301,
             spoken: Seq(299),
             exempt_from: Seq(298),
+            has_imported_time: true,
         }),
         of(UnreadMentionRecord {
             sender_number: UserNumber(300),
