@@ -5,16 +5,15 @@ from __future__ import annotations
 import argparse
 import io
 import json
-import re
-from datetime import datetime, timedelta
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
-from history import BadInput, History, Json, arguments
+from errors import BadInput
+from history import History, Json, arguments
 
 
-def transcript_arguments(description: str | None, channel: str) -> argparse.ArgumentParser:
-    add = (parser := arguments(description)).add_argument
+def transcript_arguments(description: str | None, channel: str, **service: Any) -> argparse.ArgumentParser:
+    add = (parser := arguments(description, **service)).add_argument
     add("--public", action="append", default=[], metavar=channel, help="open it to all members; '*' opens all")
     add("--admit-authors", action="store_true", help="admit users wherever they wrote, even if they have left since")
     add("--creator", metavar="USER", help="the owner of the groups; by default they have none")
@@ -37,17 +36,8 @@ def admit(history: History, chat: Json, user: str, private: bool) -> None:
         history.line("access", **chat, users=[user])
 
 
-def decoded(file: IO[bytes]) -> IO[str]:
+def decoded(file: IO[bytes], errors: str = "strict") -> IO[str]:
     """UTF-8, or UTF-16 as PowerShell writes it."""
     encoding = json.detect_encoding(file.read(4))
     file.seek(0)
-    return io.TextIOWrapper(file, encoding)
-
-
-def epoch_ms(text: str, zone: str | None = None) -> int:
-    """Before Python 3.11, `fromisoformat` takes neither `Z` nor a fraction of any length."""
-    match = re.fullmatch(r"(\d{4}-\d\d-\d\d)[T ]?(\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)?", str(text))
-    if not match or not (zone := match[4] or zone):
-        raise ValueError(f"{text!r} is not a time with a zone, such as 2023-11-14T22:13:20.123+08:00")
-    timestamp = datetime.fromisoformat(f"{match[1]}T{match[2]}.{(match[3] or '')[:3]:0<3}{zone.replace('Z', '+00:00')}")
-    return (timestamp - datetime.fromisoformat("1970-01-01T00:00+00:00")) // timedelta(milliseconds=1)
+    return io.TextIOWrapper(file, encoding, errors)

@@ -287,6 +287,7 @@ fn the_examples_of_every_other_page_run_in_their_order() {
         "docs/events.md",
         "docs/push.md",
     ];
-    let can_run = |path: &str| path != "docs/migrate.md" || throng_tools::has("python3");
+    let with_python = ["docs/converters.md", "docs/migrate.md"];
+    let can_run = |path: &str| !with_python.contains(&path) || throng_tools::has("python3");
     run_examples(|path| !tested.contains(&path) && can_run(path));
 }
