@@ -116,19 +116,29 @@ fn parse_time_at(text: &str, now_ms: u64) -> Result<u64, String> {
 /// Parses a date and time into Unix milliseconds. The zone is required: assuming one would silently shift the time by hours.
 fn parse_date_time(text: &str) -> Option<u64> {
     let (date, rest) = text.split_once([' ', 'T'])?;
-    let (clock, zone) = rest.split_at(rest.find([' ', 'Z', 'U', '+', '-'])?);
-    let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
+    let (clock, zone) = rest.split_at(rest.find([' ', 'Z', 'U', 'G', '+', '-'])?);
+    let (clock, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
     let milli: u16 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
-    let (year, month_and_day) = date.split_once('-').filter(|(year, _)| year.len() == 4)?;
-    let (month, day) = month_and_day.split_once('-')?;
+    let (year, month_and_day) = date.split_once(['-', '/']).filter(|(year, _)| year.len() == 4)?;
+    let (month, day) = month_and_day.split_once(['-', '/'])?;
     let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
     let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
     let (hour, minute, second) = parse_clock(clock)?;
     let local = date.with_hms(hour, minute, second).ok()?;
-    let offset = match zone.trim_start().split_at_checked(1)? {
-        ("Z", "") | ("U", "TC") => 0,
+    let zone = zone.trim_start();
+    let zone = match zone.strip_prefix("UTC").or(zone.strip_prefix("GMT")) {
+        Some("") => "Z",
+        offset => offset.unwrap_or(zone),
+    };
+    let offset = match zone.split_at_checked(1)? {
+        ("Z", "") => 0,
         (sign @ ("+" | "-"), offset) => {
-            let (hours, minutes, _) = parse_clock(offset).filter(|clock| clock.0 < 24 && clock.1 < 60)?;
+            let offset = match offset.len() {
+                _ if offset.contains(':') => offset.to_owned(),
+                4 => format!("{}:{}", offset.get(..2)?, offset.get(2..)?),
+                _ => format!("{offset}:00"),
+            };
+            let (hours, minutes, _) = parse_clock(&offset).filter(|clock| clock.0 < 24 && clock.1 < 60)?;
             let seconds = i64::from(hours) * 3_600 + i64::from(minutes) * 60;
             if sign == "+" { seconds } else { -seconds }
         }
@@ -159,6 +169,8 @@ mod tests {
             ("2026-12-20T08:14:46.5Z", at + 500),
             ("2026-12-20T09:44:46.118999+01:30", at + 118),
             ("2026-12-20 03:14:46 -05:00", at),
+            ("2026-12-20T16:14:46,5+0800", at + 500),
+            ("2026/12/20 16:14:46 GMT+8", at),
             ("1797754486000", at),
             ("2h", at),
             ("120m", at),

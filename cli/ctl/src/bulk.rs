@@ -7,7 +7,7 @@ mod cell;
 pub(crate) mod client;
 mod export;
 mod import;
-mod layout;
+pub(crate) mod layout;
 pub(crate) mod progress;
 mod reader;
 mod records;

@@ -1,21 +1,30 @@
 //! `throng ctl history`: import and export of groups with their messages, through the Server API.
 //!
-//! An import stages the file in a temporary database, compares it with the cluster, creates the structure, and appends the messages.
-//! It keeps no state between runs: each channel's history says where to continue.
+//! An import stages the file in a temporary database and compares it with the cluster. It then revokes rights, applies the structure,
+//! appends the new messages and updates the stored ones. All state between runs is in the cluster: each channel's history says where to
+//! continue, and the [ledger] what earlier runs have done.
 
 mod batch;
 mod check;
+mod differences;
 mod erased;
 mod export;
 mod files;
 mod format;
+mod ledger;
 mod messages;
 mod reader;
+mod reconcile;
 mod references;
+mod removals;
+mod renames;
+mod settings;
 mod stage;
 mod structure;
+mod survey;
 #[cfg(test)]
 mod tests;
+mod updates;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -27,9 +36,16 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 use throng_protocol::limits::PINS_MAX;
 
+use self::differences::Differences;
+use self::erased::ErasedUsers;
 use self::files::Files;
+use self::ledger::{Ledger, Phase};
 use self::messages::Import;
+use self::reconcile::Reconciler;
+use self::removals::Turn;
+use self::renames::Renames;
 use self::stage::Stage;
+use self::survey::Survey;
 use crate::bulk::client::Client;
 use crate::bulk::progress::Progress;
 
@@ -45,19 +61,35 @@ pub enum HistoryCommand {
     Export(export::ExportArgs),
 }
 
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "flags of a command")]
 pub struct ImportArgs {
     /// A history file (JSON Lines, optionally gzipped), or a directory that contains history.jsonl
     file: PathBuf,
     /// Directory that contains cluster.json; optional for a dry run
     #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
     cluster: Option<PathBuf>,
-    /// Check the file and count what would be imported, without changing the cluster
+    /// Check the file and show how it differs from the cluster, without changing anything
     #[arg(long)]
     dry_run: bool,
     /// Reopen the file's channels at the end; without this they stay archived for a later export
     #[arg(long)]
     finish: bool,
+    /// Treat refused lines and missing files as omitted, and reopen their channels
+    #[arg(long)]
+    accept_loss: bool,
+    /// Rename users by a CSV file with the name in the history file and the name in throng
+    #[arg(long, value_name = "FILE")]
+    user_map: Option<PathBuf>,
+    /// Put this text before every user name that --user-map does not rename
+    #[arg(long, value_name = "TEXT")]
+    user_prefix: Option<String>,
+    /// Take existing users and groups with the file's names to be the same people and groups
+    #[arg(long, alias = "merge-users")]
+    merge: bool,
+    /// Apply every line again, which readmits kicked users and undoes other changes made in throng
+    #[arg(long)]
+    reapply: bool,
     /// Where to write refused lines; the default for history.jsonl is history.refused.jsonl
     #[arg(long, value_name = "FILE")]
     refused: Option<PathBuf>,
@@ -87,7 +119,8 @@ pub async fn run(command: HistoryCommand) -> Result<Exit, Failure> {
     } else {
         describe(&report)
     }
-    Ok(if report["refused"] == 0 && report["stopped"] == json!([]) {
+    let is_whole = report["closed"] == json!([]) && (report["refused"] == 0 || args.accept_loss);
+    Ok(if is_whole && report["stopped"] == json!([]) {
         Exit::Holds
     } else {
         Exit::Broken
@@ -103,23 +136,47 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         args.file.clone()
     };
     let stage = Stage::new(&path, args.refused.as_deref())?;
-    let lines = stage.load(&path)?;
+    let lines = stage.load(
+        &path,
+        &Renames::new(args.user_map.as_deref(), args.user_prefix.as_deref())?,
+    )?;
+    let source = stage.source()?;
     let erased_users = match client {
         Some(client) => erased::remove(&stage, client).await?,
-        None => 0,
+        None => ErasedUsers::new(),
     };
     references::check_privacy(&stage)?;
-    if args.dry_run {
-        references::predict(&stage, client).await?;
-    }
+    let (ledger, differences) = (
+        Ledger::load(&stage, client, &source).await?,
+        Differences::default(),
+    );
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    let files = Files::new(dir.unwrap_or(Path::new(".")))?;
-    let import = Import::new(&stage, &files, client, args.dry_run)?;
+    let mut files = Files::new(dir.unwrap_or(Path::new(".")))?;
+    if client.is_some() {
+        adapt_to_cluster(&stage, &ledger, &mut files)?;
+    }
+    let plan = Reconciler {
+        stage: &stage,
+        survey: Survey {
+            stage: &stage,
+            client,
+        },
+        ledger: &ledger,
+        differences: &differences,
+        args,
+    };
+    Box::pin(compare_structure(&plan, &source, &erased_users)).await?;
+    let import = Import::new(&plan, &files)?;
     import.inspect().await?;
     if let Some(client) = import.writer() {
+        ledger.write(client, Phase::Before).await?;
+        removals::apply(&stage, client, Turn::Rights).await?;
         create_structure(&stage, client).await?;
+        removals::apply(&stage, client, Turn::Channels).await?;
+        ledger.write(client, Phase::After).await?;
     }
     import.append_all().await?;
+    Box::pin(import.update_all()).await?;
     let finished = args.finish && import.finish().await?;
     let dropped = |kind: &str| stage.number("SELECT count(*) FROM dropped WHERE kind = ?", [kind]);
     list_omissions(&stage)?;
@@ -131,12 +188,62 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         "refused": refused,
         "refused_file": (refused > 0).then(|| stage.refused_path.display().to_string()),
         "dropped": { "quotes": dropped("quote")?, "threads": dropped("thread")?, "files": dropped("file")? },
-        "erased_users": erased_users,
+        "erased_users": erased_users.len(),
+        "differences": differences.counts(),
         "stopped": import.stopped.take(),
+        "closed": import.closed.take(),
         "finished": finished,
         "dry_run": args.dry_run,
         "seconds": started.elapsed().as_secs_f64(),
     }))
+}
+
+/// Takes the cluster's limit of files, or leaves out what an older cluster lacks.
+fn adapt_to_cluster(stage: &Stage, ledger: &Ledger<'_>, files: &mut Files) -> Result<(), Failure> {
+    let Some(limits) = &ledger.limits else {
+        output::note(
+            "below cluster version 5, an import removes and updates nothing, readmits kicked users, does not check whose names it \
+             takes, and stores reactions without their users",
+        );
+        let sql = r#"SELECT line, json FROM messages WHERE line > ? AND instr(json, '"reactions":[') ORDER BY line LIMIT 1"#;
+        let mut after = 0_u64;
+        while let Some((line, json)) = stage.row::<(u64, String)>(sql, [after])? {
+            let mut message = format::Message::from_json(&json);
+            message.reactions.iter_mut().for_each(|total| total.users.clear());
+            stage.run(
+                "UPDATE messages SET json = ? WHERE line = ?",
+                (message.to_json(), line),
+            )?;
+            after = line;
+        }
+        return Ok(());
+    };
+    files.bytes_max = limits["file_bytes"].as_u64().unwrap_or(0);
+    let sql = r#"SELECT line FROM messages WHERE instr(json, '"files":[') LIMIT 1"#;
+    if files.bytes_max == 0
+        && let Some((line,)) = stage.row::<(u64,)>(sql, [])?
+    {
+        let message = "the message has files, but the cluster takes no uploads";
+        let next = "give the cluster a writable file store with the setting `files.url`";
+        return Err(Failure::new(message, format!("line {line}"), next));
+    }
+    Ok(())
+}
+
+async fn compare_structure(plan: &Reconciler<'_>, source: &str, erased: &ErasedUsers) -> Result<(), Failure> {
+    plan.survey.load_users().await?;
+    plan.check_names(source, erased).await?;
+    plan.run().await?;
+    plan.plan_removals().await?;
+    if plan.args.dry_run {
+        let channels_max = plan
+            .ledger
+            .limits
+            .as_ref()
+            .and_then(|limits| limits["channels"].as_u64());
+        references::predict(plan.survey, channels_max).await?;
+    }
+    Ok(())
 }
 
 fn list_omissions(stage: &Stage) -> Result<(), Failure> {
@@ -186,6 +293,9 @@ fn describe(report: &Value) {
         dropped["threads"],
         dropped["files"],
     ));
+    for (kind, count) in report["differences"].as_object().into_iter().flatten() {
+        output::print(format_args!("{}: {count}", kind.replace('_', " ")));
+    }
     if report["erased_users"] != 0 {
         output::print(format_args!(
             "users skipped because they were erased: {}; their messages are anonymized or deleted, as by the erasure",
@@ -198,13 +308,25 @@ fn describe(report: &Value) {
             "refused: {count}; see {path} for the lines and reasons"
         ));
     }
-    for stop in structure::items(&report["stopped"]) {
-        let [group, channel, line, reason] = ["group", "channel", "line", "reason"].map(|key| &stop[key]);
-        output::print(format_args!(
-            "channel {channel} of {group} stopped at line {line}: {reason}"
-        ));
+    for (list, state) in [("stopped", "stopped"), ("closed", "stays closed")] {
+        for stop in structure::items(&report[list]) {
+            let [group, channel, line, reason] = ["group", "channel", "line", "reason"].map(|key| &stop[key]);
+            let line = if line == 0 {
+                String::new()
+            } else {
+                format!(" at line {line}")
+            };
+            output::print(format_args!(
+                "channel {channel} of {group} {state}{line}: {reason}"
+            ));
+        }
     }
-    if !is_dry && report["finished"] == false {
+    if report["closed"] != json!([]) {
+        output::print(
+            "fix those lines and run again, after deleting a channel that has later messages than a refused one; \
+             or pass --accept-loss",
+        );
+    } else if !is_dry && report["finished"] == false {
         output::print(
             "channels that an import has archived reopen after a run with --finish in which no channel stops",
         );

@@ -38,9 +38,11 @@ fn the_import_refuses_no_line_of_a_converter() {
             "import",
             &format!("{fixtures}/{name}/golden.jsonl"),
             "--dry-run",
+            // The attachments are not beside this file.
+            "--accept-loss",
         ]);
-        // A refused line makes the exit code 1.
         let outcome = succeed(import.arg("--refused").arg(&refused));
-        assert!(outcome.is_ok(), "{outcome:?}: {:?}", fs::read_to_string(refused));
+        let refused = fs::read_to_string(refused);
+        assert!(outcome.is_ok() && refused.is_err(), "{outcome:?}: {refused:?}");
     }
 }

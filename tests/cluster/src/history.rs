@@ -1,8 +1,10 @@
 //! `throng ctl history` under `throng up`. docs/develop/testing.md describes the checks.
 
 mod checks;
+pub(crate) mod exports;
 mod lines;
 mod round_trip;
+mod two_runs;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,6 +34,9 @@ const MEMORY_RATIO_MAX: f64 = 2.0;
 /// The tool's CPU time over that of a single core node, in an import of at least [`CPU_MESSAGES_MIN`] messages.
 const CPU_RATIO_MAX: f64 = 3.0;
 const CPU_MESSAGES_MIN: usize = 100_000;
+
+/// The seeds of the check of two runs, with `timed`. Otherwise there are two, of which one kills the tool.
+const TWO_RUNS_SEEDS: u64 = 20;
 
 /// The interval at which a running import is observed.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -101,6 +106,12 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let mut first = Stage::start(orders, &dir.join("small"), "--core-nodes=1")?;
     let round_trip = round_trip::check(&first, &stage, &mut report).await;
     report.note("round_trip", round_trip);
+    report.note("exports", exports::check(&first).await);
+    let runs = if orders.timed { TWO_RUNS_SEEDS } else { 2 };
+    for seed in (0..runs).map(|run| orders.seed.wrapping_add(run)) {
+        let name = format!("two_runs with seed {seed}");
+        report.note(&name, two_runs::check(&first, seed).await);
+    }
     first.up.close(PATIENCE)?;
     stage.up.close(PATIENCE)?;
     if orders.timed {

@@ -107,7 +107,8 @@ impl Sample<'_> {
         self.compare("after the compaction")?;
         let blocks = observe::total(&self.cores()?, "throng_core_segment_block_reads_total").await?;
         ensure!(blocks > 0, "no answer came from a segment");
-        self.ctl.run(&["verify", "--live"]).await.map(drop)
+        self.ctl.run(&["verify", "--live"]).await?;
+        crate::history::exports::move_app(&self.ctl, &self.dir.join("moved")).await
     }
 
     fn up(&self) -> Result<Running> {

@@ -27,6 +27,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// Minimum time between two notes about retries.
 const NOTE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The next step of a failure whose request needs a higher cluster version.
+pub const FINISH_UPGRADE: &str = "finish the upgrade; `throng ctl upgrade` shows its state";
+
 /// A page of members.
 #[derive(Debug, Deserialize)]
 pub struct Page {
@@ -307,7 +310,7 @@ fn classify(status: StatusCode, response: &[u8], path: &str) -> Result<Refusal, 
         // The route itself is unknown.
         ("invalid_field", StatusCode::NOT_FOUND) => return Err(Failure::outdated_node(path)),
         ("group_unknown", _) => "the group does not exist or was deleted; check --group, or create it",
-        ("not_supported", _) => "finish the upgrade; `throng ctl upgrade` shows its state",
+        ("not_supported", _) => FINISH_UPGRADE,
         _ => "fix the cause, then run the command again; that is safe",
     }
     .to_owned();

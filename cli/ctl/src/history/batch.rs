@@ -7,23 +7,25 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use throng_output::failure::Failure;
-use throng_protocol::cluster::import::{BATCH_BYTES_MAX, MESSAGES_MAX};
+use throng_protocol::cluster::import::{BATCH_BYTES_MAX, BATCH_REACTORS_MAX, MESSAGES_MAX};
 use throng_protocol::ids::{ChannelId, UserId};
 use throng_protocol::limits::PINS_MAX;
 
 use super::files::Files;
 use super::format::{self, Mentions, Message, is_default};
 use super::stage::{self, Pending, Stage};
+use crate::bulk::client::Refusal;
 
 /// Room for a request's own fields, for the places and option names of a message, and for one attachment.
 pub const RESERVE_BYTES: usize = 1024;
 
 /// A batch ends once it has this many files, so that uploads do not expire before their message is sent.
-const FILES_MAX: usize = 32;
+pub const FILES_MAX: usize = 32;
 
 /// The end of a channel's log in the cluster.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Log {
     /// The channel's route; empty until it is known to exist.
     pub path: String,
@@ -33,7 +35,17 @@ pub struct Log {
     /// The time of the last entry, and the line of the last message; `u64::MAX` if the file does not have it.
     pub last: (u64, u64),
     pub pins: usize,
+    /// Whether the run has archived the channel, and whether it was archived before.
     pub is_archived: bool,
+    pub was_archived: bool,
+    /// The channel's number; empty until it is known.
+    pub number: String,
+    /// The time of the last message that an import has stored.
+    pub imported_ms: u64,
+    /// Whether the run has noted in the ledger that it appends here.
+    pub is_claimed: bool,
+    /// Whether the channel has stopped, so that the stage has lost the rest of its messages.
+    pub is_stopped: bool,
 }
 
 /// A message as the channel's log has it, or will have it.
@@ -78,7 +90,7 @@ struct Qualities {
 }
 
 #[derive(PartialEq, Serialize)]
-struct Quoted {
+pub struct Quoted {
     #[serde(skip_serializing_if = "is_default")]
     channel: Option<ChannelId>,
     place: String,
@@ -96,6 +108,7 @@ struct Planner<'a> {
     indexes: BTreeMap<i64, usize>,
     bytes: usize,
     uploads: usize,
+    reactors: usize,
     pins: usize,
 }
 
@@ -103,6 +116,16 @@ struct Planner<'a> {
 pub fn add_field(object: &mut String, name: &str, json: &str) {
     object.pop();
     object.extend([",\"", name, "\":", json, "}"]);
+}
+
+/// The index of the message that the cluster has refused, and the first part of its field that is not `qualities`.
+pub fn field_at_fault(refusal: &Refusal) -> Option<(usize, &str)> {
+    let (index, path) = refusal.error["fields"][0]
+        .as_str()?
+        .strip_prefix("messages[")?
+        .split_once(']')?;
+    let field = path.split('.').skip(1).find(|name| *name != "qualities");
+    Some((index.parse().ok()?, field.unwrap_or_default()))
 }
 
 /// Counts an omission once, however often its batch is planned.
@@ -133,6 +156,7 @@ pub fn plan(
         indexes: BTreeMap::new(),
         bytes: RESERVE_BYTES,
         uploads: 0,
+        reactors: 0,
         pins: log.pins,
     };
     stage.each_pending(channel, &mut |pending| planner.offer(pending))?;
@@ -145,7 +169,8 @@ impl Planner<'_> {
         let message = Message::from_json(pending.json);
         let is_first = self.batch.messages.is_empty();
         self.bytes += pending.json.len() + RESERVE_BYTES * (1 + message.files.len());
-        if self.bytes > BATCH_BYTES_MAX && !is_first {
+        self.reactors += message.reactors();
+        if (self.bytes > BATCH_BYTES_MAX || self.reactors > BATCH_REACTORS_MAX) && !is_first {
             return Ok(ControlFlow::Break(()));
         }
         let mut quoted = None;
@@ -250,7 +275,7 @@ impl Planner<'_> {
 }
 
 /// The import route has the fields of the file, except that the path names the channel and that the options are nested.
-fn request(mut message: Message, quote: Option<Quoted>) -> String {
+pub fn request(mut message: Message, quote: Option<Quoted>) -> String {
     let qualities = Qualities {
         content_type: message.content_type.take(),
         quote,

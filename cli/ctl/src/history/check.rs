@@ -6,13 +6,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use throng_admin::datetime;
-use throng_protocol::cluster::import::{BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage, TIME_MS_MIN};
-use throng_protocol::ids::{FileId, Position, UserId};
+use throng_protocol::cluster::import::{
+    BATCH_BYTES_MAX, ID_BYTES_MAX, ImportedMessage, ImportedReactor, TIME_MS_MIN,
+};
+use throng_protocol::cluster::{CAPPED_MEMBERS_MAX, MEMBER_ROLES_MAX, PRINCIPALS_MAX, direct_users};
+use throng_protocol::ids::{FileId, Position, UserId, UserNumber};
 use throng_protocol::model::{self, Attachment, MessageOptions, Permissions, ReactionName, StoredOptions};
 use throng_protocol::profile::Field;
 
 use super::batch::RESERVE_BYTES;
-use super::format::{self, Channel, Group, Hole, Line, Message};
+use super::format::{self, Complete, Hole, Line, Message, Source};
+use super::settings;
 
 /// A valid line in its canonical form: with `at_ms`, and with the users of a direct chat sorted.
 #[derive(Debug)]
@@ -35,8 +39,43 @@ pub fn canonicalize(mut line: Line) -> Result<Valid, String> {
         Line::User(user) => text(Field::DisplayName, &user.display_name)
             .and(text(Field::AvatarUrl, &user.avatar_url))
             .and(text(Field::Data, &user.data))?,
-        Line::Group(Group { title, topic, .. }) | Line::Channel(Channel { title, topic, .. }) => {
-            text(Field::Title, title).and(text(Field::Topic, topic))?;
+        Line::Group(group) => {
+            text(Field::Title, &group.title).and(text(Field::Topic, &group.topic))?;
+            at_most(
+                group.members_max.unwrap_or(0),
+                CAPPED_MEMBERS_MAX.into(),
+                "`members_max`",
+            )?;
+            ensure(group.members_max != Some(0), "`members_max` is at least 1")?;
+            ensure(
+                direct_users(&group.group).is_none(),
+                "the name is reserved for a direct chat",
+            )?;
+        }
+        Line::Channel(channel) => {
+            text(Field::Title, &channel.title).and(text(Field::Topic, &channel.topic))?;
+            let count = channel.roles.len() + channel.user_groups.len();
+            at_most(
+                count as u64,
+                PRINCIPALS_MAX as u64,
+                "the number of roles and user groups",
+            )?;
+        }
+        Line::Member(member) => at_most(
+            member.roles.len() as u64,
+            MEMBER_ROLES_MAX as u64,
+            "the number of roles",
+        )?,
+        Line::Source(Source { source, .. }) => {
+            ensure(!source.is_empty(), "`source` is empty")?;
+            at_most(source.len() as u64, ID_BYTES_MAX as u64, "the length of `source`")?;
+        }
+        Line::Complete(complete) => check_complete(complete)?,
+        Line::Settings(line) => {
+            settings::check(line)?;
+            let mut json = format::compact(line);
+            (json["type"], json["value"]) = ("settings".into(), line.value.clone().into());
+            return Ok(Valid::Structure(json));
         }
         Line::Role(role) => {
             let is_unknown = |name: &&String| Permissions::named().all(|known| known.0 != name.as_str());
@@ -50,9 +89,38 @@ pub fn canonicalize(mut line: Line) -> Result<Valid, String> {
             ban.until_ms.is_none_or(|ms| ms >= TIME_MS_MIN),
             "`until_ms` looks like seconds; give Unix milliseconds",
         )?,
-        Line::Member(_) | Line::UserGroup(_) | Line::Access(_) | Line::Message(_) => {}
+        Line::UserGroup(_) | Line::Access(_) | Line::Message(_) => {}
     }
     Ok(Valid::Structure(format::compact(&line)))
+}
+
+fn check_complete(line: &mut Complete) -> Result<(), String> {
+    let bounds = [line.from_ms, line.until_ms];
+    match (line.list.as_str(), &line.group, &line.channel, &mut line.direct) {
+        ("members" | "bans" | "user_groups" | "channels", Some(_), None, None)
+        | ("access" | "messages", Some(_), Some(_), None) => {}
+        ("messages", None, None, Some(users)) => sort_pair(users)?,
+        ("members" | "bans" | "user_groups" | "channels", ..) => {
+            return Err("this list needs only a `group`".to_owned());
+        }
+        ("access" | "messages", ..) => return Err("this list needs a `group` and a `channel`".to_owned()),
+        (other, ..) => return Err(format!("unknown list `{other}`")),
+    }
+    ensure(
+        line.list == "messages" || bounds == [None; 2],
+        "only messages have a time range",
+    )?;
+    ensure(
+        bounds
+            .into_iter()
+            .flatten()
+            .all(|ms| ms == 0 || ms >= TIME_MS_MIN),
+        "a bound looks like seconds; give Unix milliseconds",
+    )
+}
+
+fn at_most(number: u64, max: u64, name: &str) -> Result<(), String> {
+    ensure(number <= max, &format!("{name} is at most {max}"))
 }
 
 fn sort_pair(users: &mut [UserId; 2]) -> Result<(), String> {
@@ -112,15 +180,8 @@ fn check_message(message: &mut Message) -> Result<String, String> {
     .map(|()| json)
 }
 
-/// The message as the route will check it, with placeholders for its root and its uploads.
-fn to_imported_message(message: &Message) -> Result<ImportedMessage, String> {
-    let body = match (&message.text, &message.body) {
-        (text, None) => text.clone().unwrap_or_default().into_bytes(),
-        (None, Some(body)) => STANDARD
-            .decode(body)
-            .map_err(|error| format!("`body` is not base64: {error}"))?,
-        _ => return Err("give either `text` or `body`".to_owned()),
-    };
+/// Placeholders for a message's uploads.
+fn attachments(message: &Message) -> Result<Vec<Attachment>, String> {
     let mut attachments = Vec::new();
     for (id, file) in (1..).zip(&message.files) {
         let thumbnail = file.thumbnail.iter().map(|thumbnail| &thumbnail.path);
@@ -140,8 +201,27 @@ fn to_imported_message(message: &Message) -> Result<ImportedMessage, String> {
             1,
         ));
     }
-    let mut reactions = Vec::new();
-    for total in &message.reactions {
+    Ok(attachments)
+}
+
+/// The message as the route will check it, with placeholders for its root and its uploads.
+fn to_imported_message(message: &Message) -> Result<ImportedMessage, String> {
+    let body = match (&message.text, &message.body) {
+        (text, None) => text.clone().unwrap_or_default().into_bytes(),
+        (None, Some(body)) => STANDARD
+            .decode(body)
+            .map_err(|error| format!("`body` is not base64: {error}"))?,
+        _ => return Err("give either `text` or `body`".to_owned()),
+    };
+    let attachments = attachments(message)?;
+    let (mut reactions, mut reactors) = (Vec::new(), Vec::new());
+    for (reaction, total) in message.reactions.iter().enumerate() {
+        let number = UserNumber(0);
+        reactors.extend(total.users.iter().cloned().map(|user| ImportedReactor {
+            reaction,
+            user,
+            number,
+        }));
         let name = ReactionName::new(&total.reaction).map_err(|error| format!("`reactions`: {error}"))?;
         reactions.push((name, total.count));
     }
@@ -174,6 +254,7 @@ fn to_imported_message(message: &Message) -> Result<ImportedMessage, String> {
         edited_ms: message.edited_ms,
         pinned_ms: message.pinned_ms,
         reactions,
+        reactors,
         hole: match message.hole {
             None => model::Hole::None,
             Some(Hole::Recalled) => model::Hole::Recalled,

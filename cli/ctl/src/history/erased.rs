@@ -24,7 +24,7 @@ const DIGESTS_TIMEOUT: Duration = Duration::from_secs(10);
 const TABLES: [&str; 2] = ["structure", "messages"];
 
 /// The fields of structure lines that have a user or a list of users.
-const USER_FIELDS: [&str; 3] = ["user", "creator", "users"];
+const USER_FIELDS: [&str; 4] = ["user", "creator", "users", "direct"];
 
 /// What the deletion of a message removes.
 const CONTENT_FIELDS: &str = "text body quote mentions expansion files reactions edited_ms pinned_ms";
@@ -32,8 +32,8 @@ const CONTENT_FIELDS: &str = "text body quote mentions expansion files reactions
 /// Erased names, each with whether the user's messages were deleted too.
 pub type ErasedUsers = BTreeMap<String, bool>;
 
-/// Returns the number of erased users in the file.
-pub async fn remove(stage: &Stage, client: &Client<'_>) -> Result<usize, Failure> {
+/// Returns the erased users of the file.
+pub async fn remove(stage: &Stage, client: &Client<'_>) -> Result<ErasedUsers, Failure> {
     let mut lookups = stream::iter(candidates(stage, client).await?)
         .map(|user| async move {
             let path = format!("/v1/users/{}/erasure", escape(&user));
@@ -43,6 +43,13 @@ pub async fn remove(stage: &Stage, client: &Client<'_>) -> Result<usize, Failure
     let mut erased = ErasedUsers::new();
     while let Some((user, status)) = lookups.next().await {
         erased.extend(status?.map(|status| (user, status["messages"] == true)));
+    }
+    for user in erased.keys() {
+        stage.run("DELETE FROM users WHERE name = ?", [user])?;
+        stage.run(
+            "UPDATE channels SET flags = 0 WHERE direct AND ? IN (grp, name)",
+            [user],
+        )?;
     }
     if !erased.is_empty() {
         each_line(stage, &mut |table, line, json, users| {
@@ -57,7 +64,7 @@ pub async fn remove(stage: &Stage, client: &Client<'_>) -> Result<usize, Failure
             }
         })?;
     }
-    Ok(erased.len())
+    Ok(erased)
 }
 
 /// The names to look up. The cluster's digests of erased names spare nearly all lookups; without them, every name needs one.
@@ -119,6 +126,13 @@ fn message_users(message: &Message) -> Vec<&str> {
     ] {
         users.extend(list.iter().map(UserId::as_str));
     }
+    users.extend(
+        message
+            .reactions
+            .iter()
+            .flat_map(|total| &total.users)
+            .map(UserId::as_str),
+    );
     users
 }
 
@@ -146,7 +160,28 @@ pub fn redact(mut json: Value, erased: &ErasedUsers) -> Option<Value> {
             }
         }
     }
-    if let Some(&deletes) = erased.get(text(&json["sender"])) {
+    if let Some(Value::Array(reactions)) = json.get_mut("reactions") {
+        reactions.retain_mut(|total| {
+            let (gone, users): (Vec<_>, Vec<_>) = items(&total["users"]).iter().cloned().partition(is_erased);
+            let count = total["count"]
+                .as_u64()
+                .unwrap_or(0)
+                .saturating_sub(gone.len() as u64);
+            (total["count"], total["users"]) = (count.into(), users.into());
+            count > 0
+        });
+    }
+    if let Some((sender, &deletes)) = erased.get_key_value(text(&json["sender"])) {
+        if let Some(Value::Object(keys)) = json.get_mut("expansion") {
+            let has_name = |key: &str| {
+                let mut found = key.match_indices(sender.as_str());
+                found.any(|(at, name)| {
+                    !key[..at].ends_with(char::is_alphanumeric)
+                        && !key[at + name.len()..].starts_with(char::is_alphanumeric)
+                })
+            };
+            keys.retain(|key, value| !has_name(key) && value != sender);
+        }
         json["sender"] = json!(ERASED_NAME);
         if deletes && json["hole"].is_null() {
             json["hole"] = json!("deleted");

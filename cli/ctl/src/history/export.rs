@@ -1,4 +1,10 @@
-//! `throng ctl history export`: writes groups and direct chats as a history file. Equal contents give equal files on any cluster.
+//! `throng ctl history export`: writes groups and direct chats as a history file, or one user's data. Equal contents give equal history
+//! files on any cluster.
+
+mod groups;
+mod messages;
+mod settings;
+mod user;
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
@@ -7,7 +13,6 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hyper::Method;
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use throng_admin::cluster_file::ClusterFile;
@@ -18,28 +23,54 @@ use throng_protocol::ids::{GroupId, UserId};
 
 use super::files::Files;
 use super::format::{FILE_NAME, compact};
-use super::structure::{PROFILES_MAX, channel_path, items, pick, profile, text};
+use super::structure::{PROFILES_MAX, items, text};
 use crate::bulk::client::{Client, escape};
 use crate::bulk::progress::Progress;
 
-/// The part of a file's name that its path keeps. At four bytes each, it fits in any file system's 255.
-const NAME_CHARS_MAX: usize = 50;
+/// The name of a user's export, which the import cannot read.
+const USER_FILE_NAME: &str = "user.jsonl";
+
+/// The data that no history file has.
+const LEFT_OUT: [&str; 5] = [
+    "earlier versions of edited messages, and the threads of removed replies",
+    "users' read positions, drafts, followed threads, notification settings, receipt choices and rate limits",
+    "devices, push tokens and blocks",
+    "mutes, suspensions, reports, invitations, dates of joining, and the actors, reasons and locks of bans and extension keys",
+    "keys, webhooks, events and pre-send hooks",
+];
+
+const LEFT_OUT_OF_GROUPS: [&str; 1] =
+    ["the app's settings, and its default moderation policy, push policy and rate limits"];
+
+const LEFT_OUT_OF_USER: [&str; 5] = [
+    "other users' messages, including quoted ones and the extension keys that the user has set on them",
+    "earlier versions of edited messages, and uploads that no message has",
+    "read positions, drafts, hidden messages, and pinned or hidden chats",
+    "reports, invitations, access lists, user groups, and bans in groups without a message or reaction of the user",
+    "push tokens, and the names of moderators",
+];
 
 /// The arguments of `throng ctl history export`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ExportArgs {
-    /// New or empty directory for history.jsonl and files/
+    /// New or empty directory for history.jsonl, or user.jsonl, and files/
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Group to export; may be repeated
-    #[arg(long, value_parser = GroupId::new, required_unless_present = "direct")]
+    #[arg(long, value_parser = GroupId::new, required_unless_present_any = ["direct", "all", "user"])]
     group: Vec<GroupId>,
     /// Direct chat to export, as its two users; may be repeated
     #[arg(long, value_name = "USER,USER", value_parser = parse_pair)]
     direct: Vec<[UserId; 2]>,
+    /// Export the whole app: its groups, direct chats, profiles and settings
+    #[arg(long, conflicts_with_all = ["group", "direct", "user"])]
+    all: bool,
+    /// Export one user's data into user.jsonl, to answer a data request
+    #[arg(long, value_name = "NAME", value_parser = UserId::new, conflicts_with_all = ["group", "direct"])]
+    user: Option<UserId>,
     /// How long a failing request is retried, such as 30s or 10m
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = datetime::parse_duration)]
     patience: Duration,
@@ -48,18 +79,39 @@ pub struct ExportArgs {
     json: bool,
 }
 
+impl ExportArgs {
+    fn file_name(&self) -> &'static str {
+        if self.user.is_some() {
+            USER_FILE_NAME
+        } else {
+            FILE_NAME
+        }
+    }
+
+    fn left_out(&self) -> Vec<&'static str> {
+        match (&self.user, self.all) {
+            (Some(_), _) => LEFT_OUT_OF_USER.into(),
+            (None, true) => LEFT_OUT.into(),
+            (None, false) => [&LEFT_OUT[..], &LEFT_OUT_OF_GROUPS].concat(),
+        }
+    }
+}
+
 struct Export<'a> {
     client: &'a Client<'a>,
     files: Files,
     out: BufWriter<File>,
     /// The history file's name until it is complete.
     partial: PathBuf,
-    /// Sorts users on disk: the cluster lists them by number, which differs between clusters.
+    /// Sorts users and chats on disk: the cluster lists them by number, which differs between clusters.
     db: Connection,
     progress: Progress,
     messages: u64,
     saved_files: u64,
     missing_files: u64,
+    /// The word lists that the file has.
+    word_lists: BTreeSet<String>,
+    left_out: BTreeSet<String>,
 }
 
 pub async fn run(args: ExportArgs) -> Result<Exit, Failure> {
@@ -70,36 +122,23 @@ pub async fn run(args: ExportArgs) -> Result<Exit, Failure> {
 
 async fn export(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure> {
     // Before the directory is written, so that a mistyped name leaves nothing behind.
-    let mut groups = Vec::new();
-    let mut chats = Vec::new();
-    for name in BTreeSet::from_iter(&args.group) {
-        let group: Value = client.get(&format!("/v1/groups/{}", escape(name))).await?;
-        if group["kind"] == "direct" {
-            let next = "pass its users to --direct";
-            return Err(Failure::usage("this is a direct chat", name.as_str(), next));
-        }
-        groups.push(group);
-    }
-    for users in BTreeSet::from_iter(&args.direct) {
-        let path = format!("/v1/direct/{}/{}", escape(&users[0]), escape(&users[1]));
-        chats.push((users, client.get::<Value>(&path).await?));
-    }
+    let groups = look_up(client, args).await?;
     let mut export = Export::create(client, args)?;
-    for group in &groups {
-        export.group(group).await?;
-    }
-    for (users, chat) in &chats {
-        export.write(&json!({ "type": "direct", "users": users }), json!({}))?;
-        for user in *users {
-            export.save_name("user", user.as_str(), &Value::Null)?;
+    if let Some(user) = &args.user {
+        Box::pin(export.user(user.as_str())).await?;
+    } else {
+        export.write_exact(&super::ledger::own_source(client))?;
+        if args.all {
+            export.app_settings().await?;
+            export.select_app().await?;
         }
-        let group = text(&chat["group"]);
-        let channel = text(&chat["channel"]);
-        let line = json!({ "type": "message", "direct": users });
-        export.messages(group, channel, line).await?;
+        for group in groups {
+            export.select(group).await?;
+        }
+        Box::pin(export.selected()).await?;
+        export.profiles().await?;
     }
-    export.profiles().await?;
-    let path = args.dir.join(FILE_NAME);
+    let path = args.dir.join(args.file_name());
     let done = export.out.flush().and_then(|()| export.out.get_ref().sync_all());
     let done = done.and_then(|()| fs::rename(&export.partial, &path));
     done.map_err(|error| Failure::io("writing the export", &path, &error))?;
@@ -107,13 +146,41 @@ async fn export(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure>
     let files = export.saved_files;
     let missing = export.missing_files;
     let path = path.display().to_string();
-    let report = json!({ "file": path, "messages": messages, "files": files, "missing_files": missing });
+    let mut left_out = args.left_out();
+    left_out.extend(export.left_out.iter().map(String::as_str));
+    let report = json!({ "file": path, "messages": messages, "files": files, "missing_files": missing, "left_out": left_out });
     output::print(if args.json {
         report.to_string()
     } else {
-        format!("written to {path}: messages {messages}, files {files}, missing files {missing}")
+        let left_out = left_out.join("\n  ");
+        format!(
+            "written to {path}: messages {messages}, files {files}, missing files {missing}\nleft out:\n  {left_out}"
+        )
     });
     Ok(if missing == 0 { Exit::Holds } else { Exit::Broken })
+}
+
+/// Checks that everything named in the arguments exists, and returns the groups, including those of direct chats.
+async fn look_up(client: &Client<'_>, args: &ExportArgs) -> Result<Vec<Value>, Failure> {
+    if let Some(user) = &args.user {
+        // This request also needs the cluster version of a user's export.
+        let path = format!("/v1/users/{}/reactions?limit=1", escape(user));
+        client.get::<Value>(&path).await?;
+    }
+    let mut paths = Vec::from_iter(
+        args.group
+            .iter()
+            .map(|name| format!("/v1/groups/{}", escape(name))),
+    );
+    for [user, other] in &args.direct {
+        let path = format!("/v1/direct/{}/{}", escape(user), escape(other));
+        paths.push(group_path(&client.get::<Value>(&path).await?));
+    }
+    let mut groups = Vec::new();
+    for path in paths {
+        groups.push(client.get(&path).await?);
+    }
+    Ok(groups)
 }
 
 impl<'a> Export<'a> {
@@ -129,7 +196,7 @@ impl<'a> Export<'a> {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700);
         builder.create(dir.join("files")).map_err(failed)?;
-        let partial = dir.join(format!("{FILE_NAME}.partial"));
+        let partial = dir.join(format!("{}.partial", args.file_name()));
         // An empty name opens a temporary database on disk.
         let db = Connection::open("").map_err(sort_failure)?;
         let schema = "CREATE TABLE names (list, name, fields, PRIMARY KEY (list, name)) WITHOUT ROWID";
@@ -144,51 +211,9 @@ impl<'a> Export<'a> {
             messages: 0,
             saved_files: 0,
             missing_files: 0,
+            word_lists: BTreeSet::new(),
+            left_out: BTreeSet::new(),
         })
-    }
-
-    async fn group(&mut self, group: &Value) -> Result<(), Failure> {
-        let name = text(&group["group"]);
-        let path = format!("/v1/groups/{}", escape(name));
-        let line = |kind: &str| json!({ "type": kind, "group": name });
-        let settings = pick(group, &["creator", "members_max", "default_channel"]);
-        let settings = merge(settings, &self.read_display_info(&path).await?);
-        self.write(&line("group"), merge(settings, &group["policy"]))?;
-        for role in self.list(&format!("{path}/roles"), "roles").await? {
-            self.write(&line("role"), pick(&role, &["role", "permissions"]))?;
-        }
-        self.users(&path, "members", &line("member")).await?;
-        self.users(&path, "bans", &line("ban")).await?;
-        for item in self.list(&format!("{path}/user-groups"), "user_groups").await? {
-            let line = merge(pick(&item, &["user_group"]), &line("user_group"));
-            let path = format!("{path}/user-groups/{}", escape(text(&item["user_group"])));
-            if !self.users(&path, "members", &line).await? {
-                self.write(&line, json!({}))?;
-            }
-        }
-        for item in self.list(&format!("{path}/channels"), "channels").await? {
-            let channel = text(&item["channel"]);
-            let line = |kind: &str| json!({ "type": kind, "group": name, "channel": channel });
-            let path = channel_path(name, channel);
-            let fields = merge(pick(&item, &["archived"]), &self.read_display_info(&path).await?);
-            let path = format!("{path}/access");
-            let access: Value = self.client.get(&path).await?;
-            // A public channel may keep an access list, which has no effect.
-            if access["private"] == true {
-                let list = pick(&access, &["private", "roles", "user_groups"]);
-                self.write(&line("channel"), merge(fields, &list))?;
-                self.users(&path, "members", &line("access")).await?;
-            } else {
-                self.write(&line("channel"), fields)?;
-            }
-            self.messages(name, channel, line("message")).await?;
-        }
-        Ok(())
-    }
-
-    async fn read_display_info(&self, path: &str) -> Result<Value, Failure> {
-        let display_info: Value = self.client.get(&format!("{path}/profile")).await?;
-        Ok(pick(&display_info, &["title", "topic"]))
     }
 
     /// Reads a list that a group's limits bound.
@@ -200,115 +225,21 @@ impl<'a> Export<'a> {
         Ok(all)
     }
 
-    /// Writes a list of users in the order of their names, as lines that extend `line`. Returns whether it has any.
-    async fn users(&mut self, path: &str, list: &str, line: &Value) -> Result<bool, Failure> {
-        let mut pages = Pages::new(&format!("{path}/{list}"), "");
-        let kind = text(&line["type"]);
-        while let Some(page) = pages.next(self.client).await? {
-            for user in items(&page[list]) {
-                let fields = pick(user, &["user", "roles", "until_ms"]);
-                self.save_name("list", text(&user["user"]), &fields)?;
-                if kind == "member" {
-                    self.save_name("user", text(&user["user"]), &Value::Null)?;
-                }
-            }
-            self.progress.report(format_args!("reading {path}"));
-        }
-        let mut has_any = false;
-        while let Some((names, users)) = self.pop_users("list").map_err(sort_failure)? {
-            has_any = true;
-            match kind {
-                "member" | "ban" => users.into_iter().try_for_each(|user| self.write(line, user))?,
-                _ => self.write(line, json!({ "users": names }))?,
-            }
-        }
-        Ok(has_any)
-    }
-
-    /// Writes the profiles of all members and senders. Erased users have none.
-    async fn profiles(&mut self) -> Result<(), Failure> {
-        while let Some((names, _)) = self.pop_users("user").map_err(sort_failure)? {
-            let body = json!({ "users": names }).to_string();
-            let query = self.client.call_path(Method::POST, "/v1/profiles/query", body);
-            let response: Value = query.await??;
-            for fields in items(&response["profiles"]).iter().map(profile) {
-                if fields != pick(&fields, &["user"]) {
-                    self.write(&json!({ "type": "user" }), fields)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn messages(&mut self, group: &str, channel: &str, line: Value) -> Result<(), Failure> {
-        let path = format!("{}/messages", channel_path(group, channel));
-        let mut pages = Pages::new(&path, "?limit=300&after=0");
-        while let Some(page) = pages.next(self.client).await? {
-            let entries = items(&page["messages"]).iter();
-            for entry in entries.filter(|entry| entry["kind"] == "message") {
-                let mut fields = message(entry, channel, page["oldest"].as_u64().unwrap_or(0));
-                // A quote of another channel is not validated when it is sent, and outlives its original.
-                if let Some(other) = fields["quote"]["channel"].as_str() {
-                    let other = channel_path(group, other);
-                    let position = text(&fields["quote"]["id"]);
-                    let original = self.client.find(&format!("{other}/messages/{position}")).await?;
-                    if original.is_none_or(|original| original["at_ms"].as_u64() > entry["at_ms"].as_u64()) {
-                        fields["quote"] = Value::Null;
-                    }
-                }
-                let path = format!("{path}/{}", text(&entry["place"]));
-                if entry["expansion_elsewhere"] == true {
-                    let mut pages = Pages::new(&format!("{path}/expansion"), "");
-                    while let Some(keys) = pages.next(self.client).await? {
-                        fields["expansion"] = merge(fields["expansion"].take(), &keys["keys"]);
-                    }
-                }
-                let attachments = items(&entry["annotations"]["attachments"]);
-                fields["files"] = self.attachments(&path, attachments).await?;
-                if let Some(sender) = entry["sender"].as_str() {
-                    self.save_name("user", sender, &Value::Null)?;
-                }
-                self.write(&line, fields)?;
-                self.messages += 1;
-            }
-            let messages = self.messages;
-            self.progress.report(format_args!("{messages} messages exported"));
-        }
-        Ok(())
-    }
-
-    async fn attachments(&mut self, path: &str, attachments: &[Value]) -> Result<Value, Failure> {
-        let mut entries = Vec::new();
-        for file in attachments {
-            if let Some(saved) = self.save(path, &file["id"], text(&file["name"])).await? {
-                let fields = pick(file, &["media_type", "width", "height", "duration_ms"]);
-                let mut entry = merge(saved, &fields);
-                entry["name"] = file["name"].clone();
-                if file["thumbnail"].is_string() {
-                    let saved = self.save(path, &file["thumbnail"], "thumbnail").await?;
-                    entry["thumbnail"] = saved.unwrap_or_default();
-                }
-                entries.push(entry);
-            }
-        }
-        Ok(entries.into())
-    }
-
-    /// Downloads and counts an upload of the message at `path`.
-    async fn save(&mut self, path: &str, id: &Value, name: &str) -> Result<Option<Value>, Failure> {
-        let target = file_path(self.saved_files + 1, name);
-        let saved = self.files.download(self.client, path, id, &target).await?;
-        if saved.is_none() {
-            output::note(format_args!("a file of {path} is missing"));
-        }
-        self.saved_files += u64::from(saved.is_some());
-        self.missing_files += u64::from(saved.is_none());
-        Ok(saved)
-    }
-
     fn write(&mut self, line: &Value, fields: Value) -> Result<(), Failure> {
-        let written = writeln!(self.out, "{}", compact(&merge(fields, line)));
+        self.write_exact(&compact(&merge(fields, line)))
+    }
+
+    fn write_exact(&mut self, line: &Value) -> Result<(), Failure> {
+        let (messages, files) = (self.messages, self.saved_files);
+        self.progress
+            .report(format_args!("{messages} messages and {files} files exported"));
+        let written = writeln!(self.out, "{line}");
         written.map_err(|error| Failure::io("writing the export", &self.partial, &error))
+    }
+
+    /// Names an omission that only some exports have.
+    fn leave_out(&mut self, data: impl Into<String>) {
+        self.left_out.insert(data.into());
     }
 
     fn save_name(&self, list: &str, name: &str, fields: &Value) -> Result<(), Failure> {
@@ -318,8 +249,8 @@ impl<'a> Export<'a> {
         inserted.map(drop).map_err(sort_failure)
     }
 
-    /// Removes the first users of a list, and returns their names and fields; `None` if it is empty.
-    fn pop_users(&self, list: &str) -> rusqlite::Result<Option<(Vec<String>, Vec<Value>)>> {
+    /// Removes the first names of a list, and returns them with their fields; `None` if it is empty.
+    fn pop_names(&self, list: &str) -> rusqlite::Result<Option<(Vec<String>, Vec<Value>)>> {
         let sql = format!("SELECT name, fields FROM names WHERE list = ? ORDER BY name LIMIT {PROFILES_MAX}");
         let mut select = self.db.prepare_cached(&sql)?;
         let mut rows = select.query([list])?;
@@ -354,49 +285,26 @@ impl Pages {
         let Some(path) = self.next.take() else {
             return Ok(None);
         };
-        let page: Value = client.get(&path).await?;
+        Ok(Some(self.advance(client.get(&path).await?)))
+    }
+
+    /// Like [`Self::next`], for a list that ends if its owner is removed meanwhile.
+    async fn next_if_exists(&mut self, client: &Client<'_>) -> Result<Option<Value>, Failure> {
+        let Some(path) = self.next.take() else {
+            return Ok(None);
+        };
+        Ok(client.find(&path).await?.map(|page| self.advance(page)))
+    }
+
+    fn advance(&mut self, page: Value) -> Value {
         let after = page["next"].as_str();
         self.next = after.map(|after| format!("{}{}", self.prefix, escape(after)));
-        Ok(Some(page))
+        page
     }
 }
 
-/// The fields of a message's line, except its files, from an entry of a log whose first retained seq is `oldest`.
-fn message(entry: &Value, channel: &str, oldest: u64) -> Value {
-    let options = &entry["qualities"];
-    let annotations = &entry["annotations"];
-    let is_retained = |position: &Value| {
-        let seq = text(position).rsplit('-').next().unwrap_or_default();
-        seq.parse().is_ok_and(|seq: u64| seq >= oldest)
-    };
-    let mut fields = pick(annotations, &["edited_ms", "pinned_ms", "reactions"]);
-    fields = merge(fields, &pick(entry, &["at_ms", "sender", "hole", "expansion"]));
-    fields = merge(fields, &pick(options, &["content_type", "mentions", "targets"]));
-    fields["id"] = entry["place"].clone();
-    if entry["hole"].is_null() {
-        let field = if entry["text"].is_string() { "text" } else { "body" };
-        fields[field] = entry[field].clone();
-    }
-    let root = &annotations["thread"];
-    let quote = &options["quote"];
-    if is_retained(root) {
-        fields["thread"] = root.clone();
-        fields["also_in_channel"] = json!(options["uncounted"] != true);
-    }
-    let other = quote["channel"].as_str().filter(|other| *other != channel);
-    // The shard adds a reply's quote of its root.
-    if other.is_some() || (is_retained(&quote["place"]) && quote["place"] != *root) {
-        fields["quote"] = json!({ "channel": other, "id": quote["place"] });
-    }
-    fields
-}
-
-/// A sender chooses the name, so only harmless characters are kept. Its end has the extension.
-fn file_path(number: u64, name: &str) -> String {
-    let name = name.replace(|c: char| !c.is_alphanumeric() && !".-".contains(c), "_");
-    let excess = name.chars().count().saturating_sub(NAME_CHARS_MAX);
-    let name = String::from_iter(name.chars().skip(excess));
-    format!("files/{number:06}-{name}")
+fn group_path(group: &Value) -> String {
+    format!("/v1/groups/{}", escape(text(&group["group"])))
 }
 
 /// Adds the fields of `other`, replacing those of the same name.
@@ -414,32 +322,10 @@ fn parse_pair(pair: &str) -> Result<[UserId; 2], String> {
 }
 
 fn sort_failure(error: rusqlite::Error) -> Failure {
-    let message = format!("sorting users failed: {error}");
+    let message = format!("sorting names failed: {error}");
     Failure::new(
         message,
         "the temporary directory",
         "free some space, or set TMPDIR",
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_line_omits_the_quote_of_its_root_and_references_to_removed_messages() {
-        let mut reply = json!({ "place": "1-9", "text": "", "annotations": { "thread": "1-4" } });
-        reply["qualities"] = json!({ "quote": { "place": "1-4" } });
-        let line = |oldest| compact(&message(&reply, "general", oldest));
-        let full = json!({ "id": "1-9", "text": "", "thread": "1-4", "also_in_channel": true });
-        assert_eq!(line(4), full);
-        assert_eq!(line(5), json!({ "id": "1-9", "text": "" }));
-    }
-
-    #[test]
-    fn a_file_path_is_short_and_stays_in_its_directory() {
-        assert_eq!(file_path(7, "../a b.png"), "files/000007-.._a_b.png");
-        let long = file_path(7, &("报".repeat(80) + ".pdf"));
-        assert!(long.len() < 255 && long.ends_with("报.pdf"));
-    }
 }

@@ -45,6 +45,8 @@ type TransferResult = Result<Option<Value>, Failure>;
 pub struct Files {
     /// Without symbolic links.
     dir: PathBuf,
+    /// The size of the largest file that the cluster takes.
+    pub bytes_max: u64,
     /// Built for the store's first URL.
     http: OnceCell<reqwest::Client>,
 }
@@ -55,6 +57,7 @@ impl Files {
         let canonical = Path::new(".").join(dir).canonicalize();
         Ok(Self {
             dir: canonical.map_err(|error| Failure::io("opening the directory", dir, &error))?,
+            bytes_max: u64::MAX,
             http: OnceCell::new(),
         })
     }
@@ -120,11 +123,11 @@ impl Files {
         }
     }
 
-    /// The real path and the size of a regular, non-empty file inside the directory.
+    /// The real path and the size of a regular file inside the directory, unless it is empty or too large.
     fn find(&self, path: &str) -> Option<(PathBuf, u64)> {
         let path = self.dir.join(path).canonicalize().ok()?;
         let size = path.metadata().ok().filter(Metadata::is_file)?.len();
-        (path.starts_with(&self.dir) && size > 0).then_some((path, size))
+        (path.starts_with(&self.dir) && (1..=self.bytes_max).contains(&size)).then_some((path, size))
     }
 
     /// Uploads the file of an entry or a thumbnail, and returns its `id`, `size` and `media_type`.

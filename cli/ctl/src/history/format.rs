@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId};
 
+use super::settings::Settings;
+
 /// The history file within a directory.
 pub const FILE_NAME: &str = "history.jsonl";
 
@@ -15,6 +17,7 @@ const FIELDS_BYTES: usize = 256;
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Line {
+    Source(Source),
     User(User),
     Group(Group),
     Role(Role),
@@ -24,7 +27,35 @@ pub enum Line {
     Channel(Channel),
     Access(Access),
     Direct(Direct),
+    Complete(Complete),
+    Settings(Settings),
     Message(Box<Message>),
+}
+
+impl Line {
+    /// The users that it makes part of the app, which a mention does not.
+    pub fn users(&mut self) -> Vec<&mut UserId> {
+        match self {
+            Self::User(User { user, .. })
+            | Self::Member(Member { user, .. })
+            | Self::Ban(Ban { user, .. }) => vec![user],
+            Self::Group(group) => group.creator.iter_mut().collect(),
+            Self::UserGroup(UserGroup { users, .. }) | Self::Access(Access { users, .. }) => {
+                users.iter_mut().collect()
+            }
+            Self::Direct(direct) => direct.users.iter_mut().collect(),
+            Self::Complete(Complete { direct, .. }) | Self::Settings(Settings { direct, .. }) => {
+                direct.iter_mut().flatten().collect()
+            }
+            Self::Message(message) => {
+                let mut users = Vec::from_iter(&mut message.sender);
+                users.extend(message.direct.iter_mut().flatten().chain(&mut message.targets));
+                users.extend(message.reactions.iter_mut().flat_map(|total| &mut total.users));
+                users
+            }
+            Self::Source(_) | Self::Role(_) | Self::Channel(_) => Vec::new(),
+        }
+    }
 }
 
 /// Declares objects that refuse unknown fields by name.
@@ -39,7 +70,8 @@ macro_rules! objects {
 }
 
 objects! {
-    User { user: UserId, display_name: Option<String>, avatar_url: Option<String>, data: Option<String> }
+    Source { source: String, id: Option<String> }
+    User { user: UserId, id: Option<String>, display_name: Option<String>, avatar_url: Option<String>, data: Option<String> }
     Group {
         group: GroupId, creator: Option<UserId>, members_max: Option<u64>, title: Option<String>,
         topic: Option<String>, join: Option<Join>, invitations: Option<bool>, default_channel: Option<ChannelId>,
@@ -57,8 +89,12 @@ objects! {
     }
     Access { group: GroupId, channel: ChannelId, #[serde(default)] users: Vec<UserId> }
     Direct { users: [UserId; 2] }
+    Complete {
+        group: Option<GroupId>, channel: Option<ChannelId>, direct: Option<[UserId; 2]>, list: String,
+        from_ms: Option<u64>, until_ms: Option<u64>,
+    }
     Quote { #[serde(skip_serializing_if = "is_default")] channel: Option<ChannelId>, id: String }
-    Reaction { reaction: String, count: u64 }
+    Reaction { reaction: String, count: u64, #[serde(default, skip_serializing_if = "is_default")] users: Vec<UserId> }
     File {
         path: String,
         #[serde(skip_serializing_if = "is_default")] name: Option<String>,
@@ -108,6 +144,11 @@ impl Message {
             (_, _, Some([first, second])) => (first.as_str(), second.as_str()),
             _ => ("", ""),
         }
+    }
+
+    /// The number of reactors that it names.
+    pub fn reactors(&self) -> usize {
+        self.reactions.iter().map(|total| total.users.len()).sum()
     }
 
     /// The JSON of its line, without `type`.

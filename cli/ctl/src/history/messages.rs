@@ -1,4 +1,7 @@
-//! Compares the staged messages with each channel's history, and appends the new ones, several channels at a time.
+//! Appends the staged messages that are new, several channels at a time.
+
+mod finish;
+mod inspect;
 
 use std::cell::{Cell, RefCell};
 
@@ -6,16 +9,18 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use hyper::{Method, StatusCode};
 use indicatif::{ProgressBar, ProgressFinish};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use throng_admin::datetime;
 use throng_output::failure::Failure;
 
 use super::batch::{self, Batch, Log, LoggedMessage};
+use super::differences::Differences;
 use super::files::Files;
-use super::stage::{self, DECLARED, HAS_MESSAGES, QUOTED, STAYS_ARCHIVED, Stage};
+use super::ledger::Ledger;
+use super::reconcile::Reconciler;
+use super::stage::{self, DECLARED, Stage};
 use super::structure::{self, text};
-use crate::bulk::client::{Client, escape};
+use crate::bulk::client::Client;
 use crate::bulk::progress::Progress;
 
 const CHANNELS_IN_FLIGHT: usize = 8;
@@ -33,120 +38,67 @@ struct Channel {
     log: Log,
 }
 
-#[derive(Debug, Deserialize)]
-struct Page {
-    epoch: u32,
-    head: u64,
-    messages: Vec<Entry>,
-    next: Option<String>,
-}
+impl Channel {
+    /// Its group and its name in reports.
+    fn names(&self) -> (&str, String) {
+        match self.is_direct {
+            true => ("(direct)", format!("{},{}", self.group, self.name)),
+            false => (&self.group, self.name.clone()),
+        }
+    }
 
-#[derive(Debug, Deserialize)]
-struct Entry {
-    place: String,
-    seq: u64,
-    kind: String,
-    at_ms: u64,
-    client_message_id: String,
-    #[serde(default)]
-    annotations: Value,
-    qualities: Value,
+    fn problem(&self, line: u64, reason: &str) -> Value {
+        let (group, name) = self.names();
+        json!({ "group": group, "channel": name, "line": line, "reason": reason })
+    }
+
+    fn key(&self) -> String {
+        stage::messages_key(self.is_direct, &self.group, &self.name)
+    }
 }
 
 /// The message phase. A dry run takes the same steps, and treats each batch as stored.
 pub struct Import<'a> {
     stage: &'a Stage,
     files: &'a Files,
+    ledger: &'a Ledger<'a>,
+    differences: &'a Differences,
     client: Option<&'a Client<'a>>,
     is_dry: bool,
+    accepts_loss: bool,
     bar: ProgressBar,
     progress: RefCell<Progress>,
     pub imported: Cell<u64>,
     pub skipped: Cell<u64>,
     pub stopped: RefCell<Vec<Value>>,
+    /// The channels that stay archived because they lack something.
+    pub closed: RefCell<Vec<Value>>,
 }
 
 impl<'a> Import<'a> {
-    pub fn new(
-        stage: &'a Stage,
-        files: &'a Files,
-        client: Option<&'a Client<'a>>,
-        is_dry: bool,
-    ) -> Result<Self, Failure> {
+    pub fn new(plan: &Reconciler<'a>, files: &'a Files) -> Result<Self, Failure> {
+        let stage = plan.stage;
         let bar = ProgressBar::new(stage.number("SELECT count(*) FROM messages", [])?);
         Ok(Self {
             stage,
             files,
-            client,
-            is_dry,
+            ledger: plan.ledger,
+            differences: plan.differences,
+            client: plan.survey.client,
+            is_dry: plan.args.dry_run,
+            accepts_loss: plan.args.accept_loss,
             bar: bar.with_finish(ProgressFinish::AndClear),
             progress: RefCell::new(Progress::start()),
             imported: Cell::new(0),
             skipped: Cell::new(0),
             stopped: RefCell::default(),
+            closed: RefCell::default(),
         })
     }
 
     /// The client, unless this is a dry run.
     pub fn writer(&self) -> Option<&'a Client<'a>> {
         self.client.filter(|_| !self.is_dry)
-    }
-
-    /// Reads the retention and history of the channels that exist. It changes nothing in the cluster.
-    pub async fn inspect(&self) -> Result<(), Failure> {
-        match self.client {
-            Some(client) => {
-                self.each_channel(|channel| self.inspect_channel(client, channel))
-                    .await
-            }
-            None => Ok(()),
-        }
-    }
-
-    async fn inspect_channel(&self, client: &Client<'_>, mut channel: Channel) -> Result<(), Failure> {
-        let mut path = structure::channel_path(&channel.group, &channel.name);
-        if channel.is_direct {
-            let route = format!("/v1/direct/{}/{}", escape(&channel.group), escape(&channel.name));
-            let Some(chat) = client.find(&route).await? else {
-                return Ok(());
-            };
-            path = structure::channel_path(text(&chat["group"]), text(&chat["channel"]));
-        }
-        let Some(settings) = client.find(&path).await? else {
-            return Ok(());
-        };
-        if let Some((at_ms, line)) = self.stage.first_pending(channel.id)?
-            && let Some(age_ms) = settings["retention"]["max_age_ms"].as_u64()
-            && at_ms.saturating_add(age_ms) < datetime::now_ms()
-        {
-            let message = format!(
-                "the message is older than the retention of {}/{}",
-                channel.group, channel.name
-            );
-            let next = "lengthen the channel's retention, or remove the old messages from the file";
-            return Err(Failure::usage(message, format!("line {line}"), next));
-        }
-        channel.log.path = path;
-        if channel.flags & (HAS_MESSAGES | QUOTED) != 0 {
-            self.catch_up(client, &mut channel, &self.skipped).await?;
-        }
-        self.save(&channel, None, 0)
-    }
-
-    /// Reopens the file's channels, unless one has stopped. Returns whether it did.
-    pub async fn finish(&self) -> Result<bool, Failure> {
-        let Some(client) = self.writer().filter(|_| self.stopped.borrow().is_empty()) else {
-            return Ok(false);
-        };
-        let reopen = |channel: Channel| async move {
-            let is_open =
-                channel.flags & (DECLARED | HAS_MESSAGES) != 0 && channel.flags & STAYS_ARCHIVED == 0;
-            if is_open && !channel.log.path.is_empty() && self.excluded(&channel)?.is_none() {
-                structure::archive(client, &channel.log.path, false).await??;
-            }
-            Ok::<(), Failure>(())
-        };
-        self.each_channel(reopen).await.map(|()| true)
     }
 
     async fn each_channel<F>(&self, work: impl Fn(Channel) -> F) -> Result<(), Failure>
@@ -202,8 +154,8 @@ impl<'a> Import<'a> {
             if at_ms == channel.log.last.0 {
                 reason += "; at an equal time, the file must have the last stored message before it";
             }
-            reason += "; any live entry ends an import, also a deletion by an erasure or a ban: remove the channel's \
-                new messages from the file, or delete the channel and import a complete file";
+            reason += "; a live entry ends an import: remove the channel's new messages from the file, or delete the \
+                channel and import a complete file";
             return self.stop(&channel, line, &reason);
         }
         let mut batch = batch::plan(self.stage, self.files, channel.id, &channel.log, is_forced)?;
@@ -222,6 +174,8 @@ impl<'a> Import<'a> {
             }
             self.count(&self.imported, batch.messages.len() as u64);
             channel.log.head += batch.seqs;
+            channel.log.is_archived = true;
+            channel.log.imported_ms = channel.log.last.0;
         }
         self.save(&channel, Some(0), channel.log.last.0)
     }
@@ -246,7 +200,9 @@ impl<'a> Import<'a> {
         } else {
             structure::channel_path(&channel.group, &channel.name)
         };
-        self.catch_up(client, channel, &self.skipped).await.map(|()| None)
+        self.catch_up(client, channel, None, &self.skipped)
+            .await
+            .map(|()| None)
     }
 
     /// Returns whether the batch was stored as planned.
@@ -260,6 +216,16 @@ impl<'a> Import<'a> {
         let head = channel.log.head;
         if !std::mem::replace(&mut channel.log.is_archived, true) {
             structure::archive(client, &path, true).await??;
+        }
+        if !std::mem::replace(&mut channel.log.is_claimed, true) && self.ledger.limits.is_some() {
+            if channel.log.number.is_empty() {
+                text(&client.get::<Value>(&path).await?["number"]).clone_into(&mut channel.log.number);
+            }
+            let sql = "SELECT max(at_ms) FROM messages WHERE channel = ? AND place IS NULL";
+            let until_ms = self.stage.number(sql, [channel.id])?;
+            self.ledger
+                .claim_messages(client, &channel.log.number, head + 1, until_ms)
+                .await?;
         }
         let mut body = format!(r#"{{"after":{head},"epoch":{},"messages":["#, channel.log.epoch);
         let mut separator = "";
@@ -290,21 +256,13 @@ impl<'a> Import<'a> {
         };
         // Usually an earlier attempt, whose response was lost, has stored the batch.
         if refusal.status == StatusCode::CONFLICT {
-            self.catch_up(client, channel, &self.imported).await?;
+            self.catch_up(client, channel, None, &self.imported).await?;
         }
         if channel.log.head == head {
-            let field = text(&refusal.error["fields"][0]);
-            let index = field
-                .split(['[', ']'])
-                .nth(1)
-                .and_then(|index| index.parse::<usize>().ok());
-            let line = batch
-                .messages
-                .get(index.unwrap_or(0))
-                .map_or(0, |message| message.line);
+            let (index, field) = batch::field_at_fault(&refusal).unwrap_or_default();
+            let line = batch.messages.get(index).map_or(0, |message| message.line);
             // Retention may have removed the original, and history does not show that a hole is a reply.
-            let name = field.split('.').skip(1).find(|name| *name != "qualities");
-            match name.filter(|name| matches!(*name, "thread" | "quote")) {
+            match Some(field).filter(|name| matches!(*name, "thread" | "quote")) {
                 Some(key) => {
                     self.stage.remove_field(line, key)?;
                     batch::omit(self.stage, line, key, 0)?;
@@ -313,86 +271,6 @@ impl<'a> Import<'a> {
             }
         }
         Ok(false)
-    }
-
-    /// Reads the history after the known head. The file's messages in it are added to `count`.
-    async fn catch_up(
-        &self,
-        client: &Client<'_>,
-        channel: &mut Channel,
-        count: &Cell<u64>,
-    ) -> Result<(), Failure> {
-        loop {
-            let route = format!(
-                "{}/messages?after={}&limit=300",
-                channel.log.path, channel.log.head
-            );
-            let page: Page = client.get(&route).await?;
-            if ![0, page.epoch].contains(&channel.log.epoch) {
-                let message = "the channel was recreated or recovered during the import";
-                return Err(Failure::new(
-                    message,
-                    route,
-                    "run the command again; that is safe",
-                ));
-            }
-            channel.log.epoch = page.epoch;
-            for entry in page.messages {
-                channel.log.head = entry.seq;
-                if entry.kind == "message" {
-                    let root = entry.annotations["thread"].as_str().unwrap_or(&entry.place);
-                    let logged = LoggedMessage {
-                        hash: entry.client_message_id.parse().map_or(0, u64::cast_signed),
-                        at_ms: entry.at_ms,
-                        root: entry.qualities["targets"][0].is_null().then(|| root.to_owned()),
-                        is_pinned: entry.annotations["pinned_ms"].is_u64(),
-                        position: entry.place,
-                    };
-                    self.record(channel, &logged, count)?;
-                } else if entry.at_ms > channel.log.last.0 {
-                    channel.log.last = (entry.at_ms, u64::MAX);
-                }
-            }
-            if page.next.is_none() {
-                channel.log.head = page.head;
-                return Ok(());
-            }
-        }
-    }
-
-    /// Notes that a message is the last one in its channel's log.
-    fn record(
-        &self,
-        channel: &mut Channel,
-        logged: &LoggedMessage,
-        count: &Cell<u64>,
-    ) -> Result<(), Failure> {
-        let sql = "SELECT at_ms, line FROM messages WHERE channel = ? AND hash = ? AND place IS NULL";
-        let staged: Option<(u64, u64)> = self.stage.row(sql, (channel.id, logged.hash))?;
-        if let Some((_, line)) = staged.filter(|(at_ms, _)| *at_ms == logged.at_ms) {
-            self.count(count, 1);
-            return self.place(channel, line, logged);
-        }
-        let row = (
-            channel.id,
-            logged.hash,
-            logged.at_ms,
-            &logged.position,
-            &logged.root,
-        );
-        self.stage
-            .run("INSERT OR IGNORE INTO stored VALUES (?, ?, ?, ?, ?)", row)?;
-        channel.log.last = staged.unwrap_or((logged.at_ms, u64::MAX));
-        channel.log.pins += usize::from(logged.is_pinned);
-        let Some((_, line)) = staged else {
-            return Ok(());
-        };
-        let stored = datetime::exact_timestamp(logged.at_ms);
-        self.stop(
-            channel,
-            line,
-            &format!("the channel has this id with another time, {stored}"),
-        )
     }
 
     /// Notes that the pending message of a line is the last one in its channel's log.
@@ -418,13 +296,10 @@ impl<'a> Import<'a> {
     }
 
     fn stop(&self, channel: &Channel, line: u64, reason: &str) -> Result<(), Failure> {
-        let (group, name) = if channel.is_direct {
-            ("(direct)", format!("{},{}", channel.group, channel.name))
-        } else {
-            (channel.group.as_str(), channel.name.clone())
-        };
-        let stop = json!({ "group": group, "channel": name, "line": line, "reason": reason });
-        self.stopped.borrow_mut().push(stop);
+        self.stopped.borrow_mut().push(channel.problem(line, reason));
+        // The file may have the omitted messages under other ids.
+        self.stage
+            .run("DELETE FROM updates WHERE channel = ? AND line = 0", [channel.id])?;
         self.abandon(channel)
     }
 

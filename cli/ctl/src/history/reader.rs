@@ -19,7 +19,7 @@ use super::format::{Line, Message};
 /// Enough for the largest message, even if JSON escapes all of it.
 pub const LINE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The format's deepest value is the path of a thumbnail.
+/// The format's deepest values are the path of a thumbnail, and a reactor.
 const DEPTH_MAX: u8 = 4;
 
 /// Calls `visit` with every non-empty line and its number, and returns their count. An overlong line is cut after the limit.
@@ -109,6 +109,8 @@ pub fn json(line: &[u8]) -> Result<Value, String> {
 fn normalize(raw: &RawValue, key: &str, depth: u8) -> serde_json::Result<Value> {
     let is_numeric = || key.ends_with("_ms") || matches!(key, "members_max" | "count" | "width" | "height");
     match raw.get().as_bytes() {
+        // The value of a setting is the body of a request, in which numbers and nulls count.
+        [b'{', ..] if key == "value" && depth == DEPTH_MAX - 1 => serde_json::from_str(raw.get()),
         [b'{', ..] if depth > 0 => {
             let mut fields = Map::new();
             for (name, field) in serde_json::from_str::<BTreeMap<String, &RawValue>>(raw.get())? {
@@ -125,8 +127,19 @@ fn normalize(raw: &RawValue, key: &str, depth: u8) -> serde_json::Result<Value> 
                 .collect()
         }
         [b'-' | b'0'..=b'9', ..] if !is_numeric() => Ok(raw.get().into()),
+        // As a text, or with a fraction, as spreadsheets and other languages write numbers.
+        _ if key.ends_with("_ms") && milliseconds(raw.get()).is_some() => Ok(milliseconds(raw.get()).into()),
         _ => serde_json::from_str(raw.get()),
     }
+}
+
+fn milliseconds(json: &str) -> Option<u64> {
+    let number = json.trim_matches('"');
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    whole
+        .parse()
+        .ok()
+        .filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// Unlike the derived parser of a tagged enum, this one names the field at fault.
@@ -145,6 +158,10 @@ pub fn parse(json: &Value) -> Result<Line, String> {
         .as_str()
         .ok_or("a line must be an object with a `type`")?
     {
+        "unreadable" => Err("the converter has set input aside; see its unreadable.jsonl".to_owned()),
+        "source" => fields(json).map(Line::Source),
+        "complete" => fields(json).map(Line::Complete),
+        "settings" => fields(json).map(Line::Settings),
         "user" => fields(json).map(Line::User),
         "group" => fields(json).map(Line::Group),
         "role" => fields(json).map(Line::Role),

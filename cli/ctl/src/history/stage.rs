@@ -1,6 +1,7 @@
 //! The temporary database that sorts a history file with constant memory, and the file of refused lines.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::os::unix::fs::MetadataExt as _;
@@ -12,12 +13,16 @@ use rusqlite::{Connection, OptionalExtension as _, Params, Row};
 use serde_json::{Value, json};
 use throng_output::failure::Failure;
 use throng_output::output;
+use throng_protocol::cluster::ERASED_NAME;
 use throng_protocol::cluster::import::message_id;
+use throng_protocol::ids::{ChannelId, GroupId, UserId};
 
 use super::check::{self, Valid};
 use super::format::{self, Line, Message};
 use super::reader;
-use super::structure::{PAGE_LINES, text};
+use super::renames::Renames;
+use super::structure::{PAGE_LINES, items, text};
+use super::survey::{Kind, List};
 use crate::api::escape_controls;
 use crate::bulk::progress::Progress;
 
@@ -26,6 +31,7 @@ pub const DECLARED: u8 = 1;
 pub const HAS_MESSAGES: u8 = 2;
 pub const QUOTED: u8 = 4;
 pub const STAYS_ARCHIVED: u8 = 8;
+pub const COMPLETE: u8 = 16;
 
 /// The refused lines that are also printed, and the bytes of each that the refused file repeats.
 const REFUSALS_SHOWN_MAX: u64 = 5;
@@ -36,17 +42,32 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 /// - `excluded` has the groups (with an empty `name`) and channels whose own line was refused: what the cluster
 ///   has under that name may be open to other people.
 /// - In `channels`, a direct chat has its two users as `grp` and `name`. `waits` is 0 if the channel is ready for
-///   its next batch, or the line of the message that it waits for.
+///   its next batch, or the line of the message that it waits for. `lacks` is a line that has lost a file.
 /// - `messages` holds those that are not given up. A pending one has `json`, and a stored one `place` and `root` instead.
 ///   Updating its row spares two random writes to indexes by hash.
-/// - `stored` has the cluster's messages that are not in the file.
+/// - `stored` has the cluster's messages that are not in the file, and `updates` those that differ from it.
+/// - A `list` is the key of a [`List`], or a [`messages_key`]. `losses` has those with a refused line, or the empty key if
+///   that could belong to any. `listed` has the file's items, and `surveyed_items` the cluster's.
+/// - `records`, `known_ids`, `obsolete` and `writes` belong to the [ledger](super::ledger).
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
     CREATE TABLE structure (line INTEGER PRIMARY KEY, type, json);
     CREATE INDEX structure_by_type ON structure (type, line);
-    CREATE TABLE declared (grp, kind, name, PRIMARY KEY (grp, kind, name)) WITHOUT ROWID;
+    CREATE TABLE refused (line INTEGER PRIMARY KEY);
+    CREATE TABLE losses (list PRIMARY KEY, line) WITHOUT ROWID;
+    CREATE TABLE users (name PRIMARY KEY, id, number, json) WITHOUT ROWID;
+    CREATE TABLE listed (list, name, PRIMARY KEY (list, name)) WITHOUT ROWID;
+    CREATE TABLE complete (list PRIMARY KEY, json) WITHOUT ROWID;
+    CREATE TABLE surveyed (list PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE surveyed_items (list, name, json, PRIMARY KEY (list, name)) WITHOUT ROWID;
+    CREATE TABLE records (key, number, value, PRIMARY KEY (key, number)) WITHOUT ROWID;
+    CREATE TABLE known_ids (id, number, PRIMARY KEY (id, number)) WITHOUT ROWID;
+    CREATE TABLE obsolete (key, number);
+    CREATE TABLE writes (key, user, line, before, after, UNIQUE (key, user));
+    CREATE TABLE removals (turn, path, name, is_member);
+    CREATE TABLE updates (channel, adds_pin, seq, place, difference, line, json, PRIMARY KEY (channel, adds_pin, seq));
     CREATE TABLE excluded (grp, name, line, PRIMARY KEY (grp, name)) WITHOUT ROWID;
-    CREATE TABLE channels (id INTEGER PRIMARY KEY, direct, grp, name, flags, log, waits INTEGER, at_ms,
+    CREATE TABLE channels (id INTEGER PRIMARY KEY, direct, grp, name, flags, log, waits INTEGER, at_ms, lacks,
         UNIQUE (direct, grp, name));
     CREATE INDEX channels_by_turn ON channels (waits, at_ms);
     CREATE TABLE messages (line INTEGER PRIMARY KEY, channel, hash, at_ms, place, root, json, UNIQUE (channel, hash));
@@ -57,10 +78,27 @@ const SCHEMA: &str = "
     CREATE TABLE stored (channel, hash, at_ms, place, root, PRIMARY KEY (channel, hash)) WITHOUT ROWID;
     CREATE TABLE dropped (line, kind, item, PRIMARY KEY (line, kind, item)) WITHOUT ROWID;";
 
+/// The names that are remembered in memory, which spares most messages a write to `users`.
+const RECENT_USERS_MAX: usize = 10_000;
+
+/// Runs `$body` with the number and the JSON of each staged line of a type.
+macro_rules! each_line {
+    ($stage:expr, $kind:expr, |$number:pat_param, $line:ident| $body:block) => {
+        let mut page = $stage.structure($kind, 0)?;
+        while let Some(&(last, _)) = page.last() {
+            for &($number, ref $line) in &page $body
+            page = $stage.structure($kind, last)?;
+        }
+    };
+}
+pub(super) use each_line;
+
 #[derive(Debug)]
 pub struct Stage {
     db: Connection,
     pub refused: Cell<u64>,
+    /// The first `user` line whose name an earlier one gives to another id.
+    pub namesake: Cell<Option<u64>>,
     pub refused_path: PathBuf,
     /// Created with the first refused line.
     refused_file: RefCell<Option<fs::File>>,
@@ -91,9 +129,52 @@ pub fn hash(id: &str) -> i64 {
     message_id(id).0.cast_signed()
 }
 
+/// The key of a channel's messages as a list. A direct chat has its two users as `group` and `name`.
+pub fn messages_key(direct: bool, group: &str, name: &str) -> String {
+    json!([direct, group, name]).to_string()
+}
+
+/// Identifies the source that a `source` line names.
+pub fn source_name(line: &Value) -> String {
+    [text(&line["source"]), text(&line["id"])]
+        .join(" ")
+        .trim_end()
+        .to_owned()
+}
+
 /// Parses a column of JSON.
 pub fn value(json: &str) -> Value {
     serde_json::from_str(json).expect("the stage holds valid JSON")
+}
+
+/// The key of the list that a refused line belongs to: empty if that is unknown, and `-` for none.
+fn losing_list(json: &Value, renames: &Renames) -> String {
+    let user = |name: &Value| {
+        let mut user = UserId::new(name.as_str()?).ok()?;
+        renames.apply(&mut user).ok().map(|()| user)
+    };
+    let has_group = GroupId::new(text(&json["group"])).is_ok();
+    let has_channel = has_group && ChannelId::new(text(&json["channel"])).is_ok();
+    let kind = match (
+        text(&json["type"]),
+        user(&json["direct"][0]),
+        user(&json["direct"][1]),
+    ) {
+        ("message" | "unreadable", Some(a), Some(b)) if json["group"].is_null() => {
+            return messages_key(true, a.as_str().min(b.as_str()), a.as_str().max(b.as_str()));
+        }
+        ("message" | "unreadable", ..) if has_channel => {
+            return messages_key(false, text(&json["group"]), text(&json["channel"]));
+        }
+        ("member", ..) if has_group => Kind::Members,
+        ("ban", ..) if has_group => Kind::Bans,
+        ("user_group", ..) if has_group => Kind::UserGroups,
+        ("channel", ..) if has_group => Kind::Channels,
+        ("access", ..) if has_channel => Kind::Access,
+        ("user" | "group" | "role" | "direct" | "settings", ..) => return "-".to_owned(),
+        _ => return String::new(),
+    };
+    List::of(kind, json).key
 }
 
 fn failed(error: rusqlite::Error) -> Failure {
@@ -133,11 +214,12 @@ impl Stage {
         // Otherwise SQLite compiles a range query again whenever its parameters change.
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)
             .map_err(failed)?;
-        db.set_prepared_statement_cache_capacity(64);
+        db.set_prepared_statement_cache_capacity(128);
         db.execute_batch(SCHEMA).map_err(failed)?;
         Ok(Self {
             db,
             refused: Cell::new(0),
+            namesake: Cell::new(None),
             refused_path,
             refused_file: RefCell::new(None),
         })
@@ -156,6 +238,18 @@ impl Stage {
         let mut statement = self.db.prepare_cached(sql).map_err(failed)?;
         let row: rusqlite::Result<T> = statement.query_row(params, |row| row.try_into());
         row.optional().map_err(failed)
+    }
+
+    /// All rows of a query whose result is bounded.
+    pub fn rows<T>(&self, sql: &str, params: impl Params) -> Result<Vec<T>, Failure>
+    where
+        T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
+    {
+        let mut statement = self.db.prepare_cached(sql).map_err(failed)?;
+        let rows = statement
+            .query_map(params, |row| row.try_into())
+            .map_err(failed)?;
+        rows.collect::<rusqlite::Result<_>>().map_err(failed)
     }
 
     /// The first value of a query, or 0 if it has no rows.
@@ -185,25 +279,88 @@ impl Stage {
     }
 
     /// Stages the valid lines of a file and refuses the others. Returns the number of lines.
-    pub fn load(&self, path: &Path) -> Result<u64, Failure> {
+    pub fn load(&self, path: &Path, renames: &Renames) -> Result<u64, Failure> {
         let mut progress = Progress::start();
+        let mut recent = BTreeSet::new();
         reader::read(path, |line, bytes| {
             progress.report(format_args!("{line} lines read"));
-            let (parsed, json) = match reader::message(bytes) {
-                Some(message) => (Ok(Line::Message(Box::new(message))), Value::Null),
-                None => match reader::json(bytes) {
-                    Ok(json) => (reader::parse(&json), json),
-                    Err(reason) => return self.refuse(line, &reason, bytes),
-                },
+            let mut json = Value::Null;
+            let parsed = match reader::message(bytes) {
+                Some(message) => Ok(Line::Message(Box::new(message))),
+                None => reader::json(bytes).and_then(|value| {
+                    json = value;
+                    reader::parse(&json)
+                }),
             };
-            match parsed.and_then(check::canonicalize) {
+            let mut users = Vec::new();
+            let valid = parsed.and_then(|mut parsed| {
+                renames.apply_all(&mut parsed)?;
+                users.extend(
+                    parsed
+                        .users()
+                        .into_iter()
+                        .filter(|user| !recent.contains(&**user))
+                        .map(|user| user.clone()),
+                );
+                check::canonicalize(parsed)
+            });
+            for user in users
+                .into_iter()
+                .filter(|user| valid.is_ok() && user.as_str() != ERASED_NAME)
+            {
+                self.run("INSERT OR IGNORE INTO users (name) VALUES (?)", [user.as_str()])?;
+                if recent.insert(user) && recent.len() > RECENT_USERS_MAX {
+                    recent.clear();
+                }
+            }
+            match valid {
                 Ok(Valid::Structure(json)) => self.add_structure(line, &json),
                 Ok(Valid::Message(message, json)) => self.add_message(line, &message, &json, bytes),
-                Err(reason) => self
-                    .exclude(line, &json)
-                    .and_then(|()| self.refuse(line, &reason, bytes)),
+                // Without it, the run would not revoke what the source has revoked.
+                Err(reason) if ["source", "complete"].contains(&text(&json["type"])) => Err(Failure::usage(
+                    escape_controls(&reason),
+                    format!("line {line}"),
+                    "fix the line",
+                )),
+                Err(reason) => {
+                    let json = reader::json(bytes).unwrap_or_default();
+                    self.exclude(line, &json)?;
+                    self.add_loss(&losing_list(&json, renames), line)?;
+                    self.refuse(line, &reason, bytes)
+                }
             }
         })
+    }
+
+    /// The file's source; empty if it names none.
+    pub fn source(&self) -> Result<String, Failure> {
+        let sql = "SELECT json, min(line) FROM structure WHERE type = 'source' GROUP BY 1 ORDER BY 2 LIMIT 2";
+        let mut sources = self.rows::<(String, u64)>(sql, [])?.into_iter();
+        match (sources.next(), sources.next()) {
+            (_, Some((_, line))) => {
+                let next = "import the files of different sources one by one";
+                Err(Failure::usage(
+                    "the file has a second source",
+                    format!("line {line}"),
+                    next,
+                ))
+            }
+            (first, None) => Ok(first
+                .map(|(json, _)| source_name(&value(&json)))
+                .unwrap_or_default()),
+        }
+    }
+
+    /// Notes that a list lacks the item of a line.
+    pub fn add_loss(&self, list: &str, line: u64) -> Result<(), Failure> {
+        self.run("INSERT OR IGNORE INTO losses VALUES (?, ?)", (list, line))
+            .map(drop)
+    }
+
+    /// A refused line that belongs to a list, or may belong to it.
+    pub fn first_loss(&self, list: &str) -> Result<Option<u64>, Failure> {
+        let row = self.row::<(u64,)>("SELECT line FROM losses WHERE list IN ('', ?)", [list])?;
+        Ok(row.map(|row| row.0))
     }
 
     fn add_structure(&self, line: u64, json: &Value) -> Result<(), Failure> {
@@ -218,6 +375,18 @@ impl Stage {
             self.channel(false, text(&json["group"]), text(&json["channel"]), flags)?;
         } else if kind == "direct" {
             self.channel(true, text(&json["users"][0]), text(&json["users"][1]), flags)?;
+        } else if kind == "complete" && json["list"] == "messages" {
+            match items(&json["direct"]) {
+                [first, second] => self.channel(true, text(first), text(second), COMPLETE)?,
+                _ => self.channel(false, text(&json["group"]), text(&json["channel"]), COMPLETE)?,
+            };
+        } else if kind == "user" && json["id"].is_string() {
+            let user = (text(&json["user"]), text(&json["id"]));
+            let sql = "SELECT 1 FROM users WHERE name = ? AND id != ?";
+            if self.number(sql, user)? > 0 {
+                self.namesake.set(self.namesake.get().or(Some(line)));
+            }
+            self.run("UPDATE users SET id = ?2 WHERE name = ?1", user)?;
         }
         let sql = "INSERT INTO structure VALUES (?, ?, ?)";
         self.run(sql, (line, kind, json.to_string())).map(drop)
@@ -236,10 +405,13 @@ impl Stage {
             row,
         )? == 0
         {
-            let first = self.number(
-                "SELECT line FROM messages WHERE channel = ? AND hash = ?",
-                (channel, hash),
-            )?;
+            let sql = "SELECT line, json = ? FROM messages WHERE channel = ? AND hash = ?";
+            let (first, is_equal) = self
+                .row::<(u64, bool)>(sql, (json, channel, hash))?
+                .unwrap_or_default();
+            if !is_equal {
+                self.add_loss(&messages_key(message.direct.is_some(), group, name), line)?;
+            }
             self.refuse(line, &format!("duplicate id: line {first} has it too"), original)?;
         }
         Ok(())
@@ -281,6 +453,7 @@ impl Stage {
             return Ok(());
         };
         self.run("DELETE FROM structure WHERE line = ?", [line])?;
+        self.run("INSERT INTO refused VALUES (?)", [line])?;
         if excludes {
             self.exclude(line, &value(&json))?;
         }

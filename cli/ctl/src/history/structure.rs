@@ -1,9 +1,11 @@
 //! Applies the lines of a history file that are not messages.
 //!
-//! Every request is idempotent. None opens a group, makes a channel public, reopens it or shortens a ban.
+//! The lines have been [reduced](super::reconcile) to what has changed, and an empty text clears its field. Every request is idempotent.
+//! None opens a group, reopens a channel or shortens a ban.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use hyper::Method;
@@ -13,7 +15,7 @@ use throng_output::failure::Failure;
 use throng_protocol::cluster::MEMBERS_PAGE_MAX;
 
 use super::format::compact;
-use crate::bulk::client::{Client, Refusal, escape};
+use crate::bulk::client::{Backoff, Client, Refusal, escape};
 
 /// Lines per call of [`apply`], and users per request.
 pub const PAGE_LINES: usize = MEMBERS_PAGE_MAX as usize;
@@ -123,6 +125,29 @@ pub fn check_creator(line: &Value, group: &Value) -> Result<(), Failure> {
     }
 }
 
+/// Sends a request, and repeats it until its change is in force on all shards. A null `body` sends none.
+pub async fn commit(
+    client: &Client<'_>,
+    method: Method,
+    path: &str,
+    body: &Value,
+) -> Result<Result<(), Refusal>, Failure> {
+    let body = body.as_object().map(|_| body.to_string()).unwrap_or_default();
+    let mut backoff = Backoff::start();
+    loop {
+        match client
+            .call_path::<Value>(method.clone(), path, body.clone())
+            .await?
+        {
+            Ok(response) if response["done"] == false => {
+                let failure = Failure::new("a change of rights has not reached all shards", path, "");
+                client.back_off(&mut backoff, failure, Duration::ZERO).await?;
+            }
+            response => return Ok(response.map(drop)),
+        }
+    }
+}
+
 pub fn channel_path(group: impl Display, channel: impl Display) -> String {
     format!("/v1/groups/{}/channels/{}", escape(group), escape(channel))
 }
@@ -145,8 +170,7 @@ pub async fn archive(
     archived: bool,
 ) -> Result<Result<(), Refusal>, Failure> {
     let method = if archived { Method::PUT } else { Method::DELETE };
-    let path = format!("{channel_path}/archive");
-    Ok(client.call_path::<Value>(method, &path, "").await?.map(drop))
+    commit(client, method, &format!("{channel_path}/archive"), &Value::Null).await
 }
 
 /// The string in a field; empty if it is absent.
@@ -166,6 +190,13 @@ pub fn pick(object: &Value, names: &[&str]) -> Value {
     compact(&BTreeMap::from_iter(set))
 }
 
+/// Those fields of a line that are to be written, including empty texts.
+fn changes(line: &Value, names: &[&str]) -> Value {
+    compact(&BTreeMap::from_iter(
+        names.iter().map(|name| (*name, &line[*name])),
+    ))
+}
+
 /// The fields of a profile that are set.
 pub fn profile(user: &Value) -> Value {
     pick(user, &["user", "display_name", "avatar_url", "data"])
@@ -178,7 +209,8 @@ impl Line<'_> {
     /// Returns whether the step has a route for many lines.
     async fn send_batch(&self, step: Step, lines: &[&Value]) -> Result<bool, SkipReason> {
         if step == Step::Profiles {
-            let profiles = Vec::from_iter(lines.iter().copied().map(profile));
+            let fields = ["user", "display_name", "avatar_url", "data"];
+            let profiles = Vec::from_iter(lines.iter().map(|line| changes(line, &fields)));
             let body = json!({ "profiles": profiles }).to_string();
             self.0
                 .call_path::<Value>(Method::PATCH, "/v1/profiles", body)
@@ -224,7 +256,7 @@ impl Line<'_> {
                 let mut result = self.send_batch(step, &[line]).await.map(drop);
                 if result.is_ok() && line["roles"].is_array() {
                     let roles = route("members", "user") + "/roles";
-                    result = self.put(&roles, pick(line, &["roles"])).await;
+                    result = self.put(&roles, json!({ "roles": line["roles"] })).await;
                 }
                 self.ignore_if_banned(&line["user"], result).await
             }
@@ -234,10 +266,7 @@ impl Line<'_> {
             }
             Step::Channels => self.create_channel(&channel).await,
             Step::Access => self.add_users(&format!("{channel}/access/members")).await,
-            Step::DefaultChannels => match line["default_channel"].as_str() {
-                Some(name) => self.put("/default-channel", json!({ "channel": name })).await,
-                None => Ok(()),
-            },
+            Step::DefaultChannels => self.finish_group().await,
             Step::Directs => {
                 let chat = direct(client, text(&line["users"][0]), text(&line["users"][1]));
                 Ok(chat.await?.map(drop)?)
@@ -270,7 +299,9 @@ impl Line<'_> {
             }
         }
         let group: Value = self.0.get(&path).await?;
-        check_creator(line, &group)?;
+        if line["members_max"].is_u64() && line["members_max"] != group["members_max"] {
+            self.send(Method::PATCH, "", pick(line, &["members_max"])).await?;
+        }
         if group["creator"] == PLACEHOLDER_CREATOR {
             let member = format!("/members/{}", escape(PLACEHOLDER_CREATOR));
             self.send(Method::DELETE, &member, Value::Null).await?;
@@ -282,14 +313,31 @@ impl Line<'_> {
         self.set_title_and_topic("/profile").await
     }
 
+    /// Sets the fields of a group that name a channel or a member.
+    async fn finish_group(&self) -> Result<(), SkipReason> {
+        let line = self.1;
+        if let Some(name) = line["default_channel"].as_str() {
+            self.put("/default-channel", json!({ "channel": name })).await?;
+        }
+        if line["hands_over"] == true {
+            self.send(Method::PATCH, "", pick(line, &["creator"])).await?;
+        }
+        Ok(())
+    }
+
     async fn create_channel(&self, route: &str) -> Result<(), SkipReason> {
         let line = self.1;
         let private = self.1["private"] == true;
-        // One request, so that a private channel is never public. It is refused if a public channel has the name.
-        let creation = format!("{route}?private={private}");
-        self.put(&creation, Value::Null).await?;
-        if private && (line["roles"].is_array() || line["user_groups"].is_array()) {
-            let list = pick(line, &["private", "roles", "user_groups"]);
+        // Only the line of an existing channel has this field.
+        if line["sets_access"].is_null() {
+            // One request, so that a private channel is never public. It is refused if a public channel has the name.
+            self.put(&format!("{route}?private={private}"), Value::Null)
+                .await?;
+        }
+        let has_rules = line["roles"].is_array() || line["user_groups"].is_array();
+        if line["sets_access"].as_bool().unwrap_or(private && has_rules) {
+            let mut list = pick(line, &["roles", "user_groups"]);
+            list["private"] = private.into();
             self.put(&format!("{route}/access"), list).await?;
         }
         if line["archived"] == true {
@@ -299,7 +347,7 @@ impl Line<'_> {
     }
 
     async fn set_title_and_topic(&self, route: &str) -> Result<(), SkipReason> {
-        match pick(self.1, &["title", "topic"]) {
+        match changes(self.1, &["title", "topic"]) {
             display_info if display_info == json!({}) => Ok(()),
             display_info => self.send(Method::PATCH, route, display_info).await,
         }
@@ -342,13 +390,8 @@ impl Line<'_> {
         self.send(Method::PUT, route, body).await
     }
 
-    /// A null `body` sends none.
     async fn send(&self, method: Method, route: &str, body: Value) -> Result<(), SkipReason> {
-        let body = body.as_object().map(|_| body.to_string()).unwrap_or_default();
-        self.0
-            .call_path::<Value>(method, &self.path(route), body)
-            .await??;
-        Ok(())
+        Ok(commit(self.0, method, &self.path(route), &body).await??)
     }
 
     fn path(&self, route: &str) -> String {

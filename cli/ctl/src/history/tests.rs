@@ -17,15 +17,10 @@ fn message(channel: &str, id: &str, ms: u64, rest: &str) -> String {
 async fn dry_run(bytes: impl AsRef<[u8]>) -> Result<(Value, String), Failure> {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(format::FILE_NAME), bytes).unwrap();
-    let (file, patience) = (dir.path().to_owned(), Duration::ZERO);
     let args = ImportArgs {
-        file,
-        cluster: None,
+        file: dir.path().to_owned(),
         dry_run: true,
-        finish: false,
-        refused: None,
-        patience,
-        json: true,
+        ..ImportArgs::default()
     };
     let report = import(&args, None).await?;
     let refused = fs::read_to_string(dir.path().join("history.refused.jsonl"));
@@ -123,6 +118,68 @@ async fn a_dry_run_finds_wrong_structure_lines() {
 }
 
 #[tokio::test]
+async fn a_dry_run_finds_the_first_line_above_each_limit() {
+    let line = |kind: &str, rest: &str| format!(r#"{{"group":"g","type":"{kind}"{rest}}}"#);
+    for (kind, rest, max) in [
+        ("member", r#","user":"N""#, 2),
+        ("channel", r#","channel":"N""#, 100),
+        ("role", r#","role":"N""#, 250),
+        ("user_group", r#","user_group":"N""#, 500),
+        ("user_group", r#","user_group":"N","users":["ann"]"#, 50),
+    ] {
+        let mut lines = vec![line("group", r#","creator":"ann","members_max":3"#)];
+        lines.extend((0..=max).map(|number| line(kind, &rest.replace('N', &number.to_string()))));
+        let (report, refused) = dry_run(lines.join("\n")).await.unwrap();
+        assert_eq!(report["refused"], 1, "{rest}");
+        assert_eq!(stage::value(&refused)["line"], max + 2, "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn a_loss_closes_its_channel_and_an_unreadable_line_all() {
+    let whole = [message("a", "1", 0, ""), message("b", "1", 0, "")].join("\n");
+    for (line, closed) in [
+        (message("a", "1", 0, ""), ""),
+        (message("a", "1", 0, r#","text":"other""#), "a"),
+        (message("b", "2", 0, r#","txt":"a""#), "b"),
+        (message("b", "2", 0, r#","files":[{"path":"gone"}]"#), "b"),
+        ("{cut".to_owned(), "ab"),
+    ] {
+        let (report, _) = dry_run(format!("{whole}\n{line}")).await.unwrap();
+        let names = structure::items(&report["closed"]).iter();
+        let mut names = Vec::from_iter(names.map(|entry| structure::text(&entry["channel"])));
+        names.sort_unstable();
+        assert_eq!(names.concat(), closed, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_is_refused_if_it_would_merge_people_or_miss_a_revocation() {
+    let user = |id| format!(r#"{{"type":"user","user":"alex","id":{id}}}"#);
+    let source = |name| format!(r#"{{"type":"source","source":"{name}"}}"#);
+    for (lines, problem) in [
+        ([user(1), user(2)], "different ids"),
+        ([source("a"), source("b")], "second source"),
+        (
+            [
+                user(1),
+                r#"{"type":"complete","group":"g","list":"member"}"#.to_owned(),
+            ],
+            "unknown list",
+        ),
+    ] {
+        assert!(
+            dry_run(lines.join("\n"))
+                .await
+                .unwrap_err()
+                .what
+                .contains(problem),
+            "{problem}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn channels_wait_for_each_other_and_only_a_cycle_or_a_later_original_loses_a_quote() {
     let quoting = |channel: &str, id: u64, ms: u64, other: &str, quoted: u64| {
         message(
@@ -163,7 +220,7 @@ fn a_batch_is_sorted_and_refers_to_computed_places() {
     let path = dir.path().join(format::FILE_NAME);
     fs::write(&path, lines.join("\n")).unwrap();
     let (stage, files) = (Stage::new(&path, None).unwrap(), Files::new(dir.path()).unwrap());
-    stage.load(&path).unwrap();
+    stage.load(&path, &Renames::default()).unwrap();
     let log = Log {
         epoch: 2,
         head: 10,
@@ -209,7 +266,8 @@ fn the_fast_path_reads_and_writes_a_message_like_the_general_one() {
             true,
         ),
         (r#","reactions":[["x",1]]"#, false),
-        (r#","edited_ms":"1""#, false),
+        (r#","edited_ms":"1","pinned_ms":2.0"#, true),
+        (r#","edited_ms":1.7e12"#, false),
         (r#","type":"user""#, false),
     ] {
         let line = message("a", "1", 0, rest);
@@ -231,7 +289,7 @@ fn pins_above_the_limit_of_a_channel_are_dropped_and_their_messages_kept() {
     let path = dir.path().join(format::FILE_NAME);
     fs::write(&path, lines.join("\n")).unwrap();
     let (stage, files) = (Stage::new(&path, None).unwrap(), Files::new(dir.path()).unwrap());
-    stage.load(&path).unwrap();
+    stage.load(&path, &Renames::default()).unwrap();
     let log = Log {
         pins: PINS_MAX - 1,
         ..Log::default()
@@ -250,7 +308,7 @@ fn pins_above_the_limit_of_a_channel_are_dropped_and_their_messages_kept() {
 
 #[test]
 fn erased_users_get_no_rights_and_their_messages_follow_the_erasure() {
-    let names = erased::ErasedUsers::from([("a".to_owned(), false), ("b".to_owned(), true)]);
+    let names = ErasedUsers::from([("a".to_owned(), false), ("b".to_owned(), true)]);
     let nobody = "(erased user)";
     for (line, due) in [
         (json!({"type": "member", "user": "a"}), Value::Null),
@@ -258,6 +316,10 @@ fn erased_users_get_no_rights_and_their_messages_follow_the_erasure() {
         (json!({"direct": ["a", "c"], "sender": "c"}), Value::Null),
         (json!({"group": "g", "creator": "a"}), json!({"group": "g"})),
         (json!({"users": ["a", "c"]}), json!({"users": ["c"]})),
+        (
+            json!({"reactions": [{"count": 3, "users": ["a", "c"]}, {"count": 1, "users": ["b"]}]}),
+            json!({"reactions": [{"count": 2, "users": ["c"]}]}),
+        ),
         (json!({"targets": ["a"]}), json!({"targets": [nobody]})),
         (
             json!({"sender": "a", "text": "x"}),

@@ -116,6 +116,9 @@ impl Lines {
         let mut lines = Self::default();
         for line in parsed() {
             let mut line = line?;
+            if line["type"] == "source" {
+                line["id"] = Value::Null;
+            }
             prune(&mut line);
             if line["type"] != "message" {
                 lines.structure.push(line);
