@@ -150,9 +150,9 @@ pub const BURST_HISTORY: usize = 64;
 /// The most messages that share a log entry: about a millisecond of `apply`, which is atomic.
 pub(crate) const ENTRY_MESSAGES_MAX: usize = 256;
 
-/// The pause after which a shard that has committed many batches takes a snapshot. With its flush, that ends before the store would copy
-/// the entries from its WAL.
-pub(crate) const BURST_END_DELAY: Duration = Duration::from_millis(250);
+/// The pause after which a shard that has committed many batches takes a snapshot. It is noticed within twice this time, before the store
+/// would copy the entries from its WAL. With a shorter one, each stall of a disk would cause a flush.
+pub(crate) const BURST_END_DELAY: Duration = Duration::from_millis(500);
 
 /// The size up to which messages share a log entry.
 pub(crate) const ENTRY_BYTES_MAX: usize = 256 * 1024;

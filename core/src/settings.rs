@@ -216,6 +216,7 @@ settings! {
         /// Number of log entries kept from before a snapshot, so that a lagging replica can catch up without a snapshot transfer.
         ///
         /// While a replica is down or behind, the log is kept by age and size instead. A value below the default turns that off.
+        /// Otherwise a burst of batches is kept only until every replica has it.
         log_keep: u64 = ShardTiming::default().log_keep => Restart;
         /// Age at which log entries are removed, in seconds, even if `log_keep` would keep them. It limits how long deleted text stays
         /// in the log. A replica that is down for longer catches up by snapshot.

@@ -59,7 +59,7 @@ const FLUSH_INTERVALS_MAX: usize = 20;
 /// A buffer of this size, about 5,000 short messages, waits for at most [`BUSY_FLUSH_INTERVALS_MAX`]. A flush costs a tenth of the CPU time
 /// of its messages, all at once, so a later one would halve the throughput of a small, saturated node for seconds.
 const BUSY_BYTES: usize = 2 * 1024 * 1024;
-const BUSY_FLUSH_INTERVALS_MAX: usize = 5;
+const BUSY_FLUSH_INTERVALS_MAX: usize = 6;
 
 /// The buffered bytes that trigger a flush at once. The snapshot after 40,000 short messages comes earlier, and includes a flush.
 const FLUSH_BYTES: usize = 24 * 1024 * 1024;
@@ -454,6 +454,6 @@ mod tests {
         let wait = |growth: usize| (1..).find(|n| is_flush_due(*n, (n - 1) * growth, n * growth));
         // About 1, 200, 500 and 1,200 messages/s.
         let waits = [400, 80_000, 200_000, 480_000].map(wait);
-        assert_eq!(waits, [1, 20, 11, 5].map(Some));
+        assert_eq!(waits, [1, 20, 11, 6].map(Some));
     }
 }

@@ -110,6 +110,10 @@ impl Wal {
         self.offset
     }
 
+    pub fn is_other_longer(&self) -> bool {
+        self.files[1 - self.active].length() > self.files[self.active].length()
+    }
+
     /// Switches to the other file, whose records must all be checkpointed. If that has not been trimmed recently, it is cut to `keep` bytes.
     pub fn rotate(&mut self, keep: usize) {
         self.active = 1 - self.active;

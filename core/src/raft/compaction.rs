@@ -49,12 +49,14 @@ pub(super) async fn purge_after_snapshots(
         {
             return;
         }
-        let target = covered
+        let mut target = covered
             .saturating_sub(timing.log_keep)
             .max(size.before_commands(covered, timing.log_keep))
             .max(excess(limits.normal).min(covered));
         let mut released = target;
         if let Some(limit) = limits.lagging {
+            // Of a burst, `log_keep` would cover a fraction of a second, at the price of a copy from the WAL.
+            target = target.max(size.last_burst(covered));
             released = target.min(replicated(&holds, &replication).max(excess(limit)));
         }
         let expired = holds.expired.load(Ordering::Relaxed).min(covered);

@@ -89,8 +89,18 @@ async fn a_batch_takes_one_log_entry_and_each_message_has_its_own_verdict() {
 
 #[tokio::test]
 async fn the_log_of_batches_is_purged_long_before_it_has_that_many_entries() {
+    purge_batches(200).await;
+}
+
+#[tokio::test]
+async fn with_retention_for_lagging_replicas_a_replicated_burst_is_not_kept() {
+    purge_batches(2_000).await;
+}
+
+/// Commits 40 entries of 60 messages, and waits until most of them are purged.
+async fn purge_batches(log_keep: u64) {
     let cluster = TestCluster::start_with(|config| {
-        (config.storage.snapshot_every, config.storage.log_keep) = (1_000, 200);
+        (config.storage.snapshot_every, config.storage.log_keep) = (1_000, log_keep);
     })
     .await;
     let edge = cluster.edge();
@@ -110,6 +120,7 @@ async fn the_log_of_batches_is_purged_long_before_it_has_that_many_entries() {
             .unwrap()
             .purged
     };
-    assert!(cluster.applied(leader, hall.shard) < 1_000);
-    until("the log is purged", || purged(leader) > 0).await;
+    let applied = cluster.applied(leader, hall.shard);
+    assert!(applied < 1_000);
+    until("the log is purged", || purged(leader) + 25 > applied).await;
 }

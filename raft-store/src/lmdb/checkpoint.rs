@@ -410,21 +410,24 @@ impl Disk {
         // Unblocks a writer that waits for the backlog.
         self.changed.notify_all();
         let (checkpointed, file_bytes) = (progress.position.lsn, progress.retention.file_bytes);
+        let now = Instant::now();
         let is_busy =
-            progress.retention.is_busy(self.env.info().map_size) && self.dir.level() >= RETAINING_FORMAT;
+            progress.retention.is_busy(self.env.info().map_size, now) && self.dir.level() >= RETAINING_FORMAT;
         let retains = is_busy && !progress.closing && progress.awaited <= checkpointed;
         let mut copied = if retains { checkpointed } else { open.last };
         let deferred = std::mem::take(&mut progress.deferred);
-        if !retains || open.wal.active_bytes() >= file_bytes {
+        let is_full = open.wal.active_bytes() >= file_bytes;
+        // A burst moves to the file that an earlier one has extended, because extending this one would write its bytes twice.
+        if !retains || is_full || open.wal.is_other_longer() {
             if open.rotated <= checkpointed {
-                let trims = progress.retention.take_trim(Instant::now());
+                let trims = progress.retention.take_trim(now);
                 drop(progress);
                 open.wal.rotate(if is_busy { file_bytes } else { 0 });
                 if trims {
                     open.wal.trim_active();
                 }
                 open.rotated = open.last;
-            } else if retains {
+            } else if retains && is_full {
                 // This checkpoint frees the other file, and the next one follows at once.
                 (copied, progress.requested) = (open.rotated, true);
             }
@@ -525,6 +528,9 @@ impl Disk {
     fn publish(&self, position: WalPosition, late: usize) {
         let mut progress = self.progress.lock();
         progress.deferred_written += late as u64;
+        if late > 0 && position.lsn < position.state_lsn {
+            progress.retention.on_flush(Instant::now());
+        }
         if position.lsn < position.state_lsn || (progress.retention.awaits_trim() && !progress.closing) {
             progress.since.get_or_insert_with(Instant::now);
         }

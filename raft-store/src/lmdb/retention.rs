@@ -23,6 +23,12 @@ const MAP_BYTES_MIN: usize = 8 * FILE_BYTES;
 const BUSY_BYTES: usize = 512 * 1024;
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
 
+/// The time that a shard gets to start its flush after the busy period, and then to purge the entries whose state it has flushed.
+const PURGE_DELAY: Duration = Duration::from_millis(500);
+
+/// How long after the busy period flushes can extend the retention.
+const FLUSHES_DELAY_MAX: Duration = Duration::from_secs(3);
+
 /// The WAL files are trimmed when a store has not been busy for this long. Extending them again doubles the bytes written, so a store with
 /// recurring bursts does that only once per [`TRIM_INTERVAL`].
 const CALM_PERIOD: Duration = Duration::from_secs(1);
@@ -35,6 +41,8 @@ pub(super) struct Retention {
     /// The bytes written since an instant.
     written: (usize, Instant),
     busy_until: Instant,
+    /// The end of the retention, which includes the wait for the shards' last purges. At most [`FLUSHES_DELAY_MAX`] after `busy_until`.
+    purging_until: Instant,
     /// The WAL files that are to be trimmed after the current burst.
     untrimmed: u8,
     /// A burst before this instant is not followed by a trim.
@@ -49,6 +57,7 @@ impl Default for Retention {
             is_forced: false,
             written: (0, now),
             busy_until: now,
+            purging_until: now,
             untrimmed: 0,
             next_trim: now,
         }
@@ -69,9 +78,17 @@ impl Retention {
 
     fn on_burst(&mut self, now: Instant) {
         self.busy_until = now + BUSY_PERIOD;
+        self.purging_until = self.busy_until + PURGE_DELAY;
         if self.awaits_trim() || now >= self.next_trim {
             self.untrimmed = 2;
         }
+    }
+
+    /// A checkpoint has flushed state, and retained entries. The flushes after a burst can outlast [`BUSY_PERIOD`], and only then can
+    /// the shards purge the entries that the next checkpoint would copy.
+    pub fn on_flush(&mut self, now: Instant) {
+        let latest = self.busy_until + FLUSHES_DELAY_MAX;
+        self.purging_until = (now + PURGE_DELAY).clamp(self.purging_until, latest);
     }
 
     /// Whether checkpoints must go on without writes, so that the files are rotated and trimmed.
@@ -89,14 +106,30 @@ impl Retention {
         is_due
     }
 
-    pub fn is_busy(&self, map_bytes: usize) -> bool {
-        self.is_forced || map_bytes >= MAP_BYTES_MIN && Instant::now() < self.busy_until
+    pub fn is_busy(&self, map_bytes: usize, now: Instant) -> bool {
+        self.is_forced || map_bytes >= MAP_BYTES_MIN && now < self.purging_until
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slow_flush_after_a_burst_extends_the_retention_but_not_for_ever() {
+        let mut retention = Retention::default();
+        let start = Instant::now();
+        let at = |millis: u64| start + Duration::from_millis(millis);
+        retention.on_burst(at(0));
+        assert!(!retention.is_busy(usize::MAX, at(1_500)));
+        let mut is_busy_after_flush = |flushed: u64, later: u64| {
+            retention.on_flush(at(flushed));
+            retention.is_busy(usize::MAX, at(later))
+        };
+        assert!(is_busy_after_flush(1_500, 1_900));
+        assert!(!is_busy_after_flush(1_500, 2_000));
+        assert!(!is_busy_after_flush(3_900, 4_000));
+    }
 
     #[test]
     fn both_files_are_trimmed_after_a_burst_but_not_after_each_of_a_series() {

@@ -17,6 +17,9 @@ use crate::store::{Limit, Store, StoreFailure, Table, keys};
 /// The bytes after which a segment is closed: the granularity of compaction by size, at 24 bytes of memory each.
 const SEGMENT_BYTES: usize = 256 * 1024;
 
+/// The batched commands from which a segment counts as part of a burst.
+const BURST_COMMANDS: u64 = 128;
+
 /// The newest entries from which their weight is estimated.
 const WEIGHED_ENTRIES: usize = 32;
 
@@ -56,6 +59,15 @@ impl LogSize {
     #[doc(hidden)]
     pub fn before_commands(&self, through: u64, commands: u64) -> u64 {
         self.log.lock().segments.before_commands(through, commands)
+    }
+
+    /// The end of the last segment up to `through` that a burst of batches has filled; 0 if there is none.
+    #[doc(hidden)]
+    pub fn last_burst(&self, through: u64) -> u64 {
+        let segments = &self.log.lock().segments;
+        let mut closed = segments.closed.range(..segments.count_through(through));
+        let last = closed.rfind(|segment| segment.batched >= BURST_COMMANDS);
+        last.map_or(0, |segment| segment.last)
     }
 
     /// The work of a recent entry, relative to that of a lone message. A further message of a batch takes about an eighth of that.

@@ -39,6 +39,10 @@ impl WalFile {
         })
     }
 
+    pub fn length(&self) -> usize {
+        self.length
+    }
+
     pub fn trim_if_due(&mut self, keep: usize) {
         if self.trimmed_at.elapsed() >= TRIM_INTERVAL {
             self.trim(keep);

@@ -207,6 +207,29 @@ async fn from_format_5_on_only_the_log_entries_that_outlive_a_wal_file_reach_lmd
 }
 
 #[tokio::test]
+async fn a_retaining_store_returns_to_the_file_that_is_already_extended() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open_retaining(folder.path(), ClusterVersion::V5, 1 << 20).await;
+    let mut expected = Records::new();
+    // The second entry bypasses the WAL, after a complete checkpoint that switches the files.
+    for (key, bytes) in [("000", 10), ("001", 2 << 20), ("002", 10)] {
+        let (key, mut batch) = (Bytes::from(key), Batch::new());
+        let value = record::seal(&key, &vec![7; bytes]);
+        expected.insert((Table::Log, key.clone()), value.clone());
+        batch.put(Table::Log, key, value);
+        submit_and_wait(&store, batch).await.unwrap();
+        write_late(&store, |batch| {
+            batch.delete_range(Table::Log, "8".into(), "9".into())
+        })
+        .await;
+    }
+    let is_long = |name: &&&str| fs::metadata(folder.path().join(name)).unwrap().len() > 4_096;
+    assert_eq!(FILES.iter().filter(is_long).count(), 1);
+    kill(store);
+    assert!(records(&ReadOnlyStore::open(folder.path()).unwrap()) == expected);
+}
+
+#[tokio::test]
 async fn an_idle_store_trims_the_files_that_a_burst_has_extended() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path()).await;
