@@ -29,6 +29,7 @@ const API_PORTS: usize = 40;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The processes. Dropping it kills them.
+#[derive(Debug)]
 pub struct Deployment {
     /// Each core node's own top-level settings as TOML, which apply at its next start.
     pub roles: Vec<&'static str>,
@@ -42,7 +43,7 @@ pub struct Deployment {
 }
 
 /// An app's access to the cluster.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct App {
     pub ctl: Ctl,
 }

@@ -55,12 +55,12 @@ impl Disk {
     }
 
     /// Like [`Self::hold`], but only for LMDB's checkpoints: the WAL keeps working.
-    pub(crate) fn hold_checkpoint(&self) -> Result<()> {
+    pub fn hold_checkpoint(&self) -> Result<()> {
         fs::write(&self.hold_checkpoint, "").context("holding the checkpoints")
     }
 
     /// Adds a delay to every fsync until [`Self::release`].
-    pub(crate) fn delay(&self, delay: Duration) -> Result<()> {
+    pub fn delay(&self, delay: Duration) -> Result<()> {
         fs::write(&self.delay, delay.as_millis().to_string()).context("slowing the disk")
     }
 

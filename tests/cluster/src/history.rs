@@ -1,7 +1,7 @@
 //! `throng ctl history` under `throng up`. docs/develop/testing.md describes the checks.
 
 mod checks;
-pub(crate) mod exports;
+pub mod exports;
 mod lines;
 mod round_trip;
 mod two_runs;

@@ -142,12 +142,12 @@ async fn kill_once(
 }
 
 /// `per_shard` channel names for each message shard of a new cluster, each with its shard.
-pub(crate) fn channels(shape: Shape, per_shard: usize) -> Result<Vec<(u32, String)>> {
+pub fn channels(shape: Shape, per_shard: usize) -> Result<Vec<(u32, String)>> {
     channels_on(shape.message, per_shard)
 }
 
 /// Like [`channels`], for a number of message shards.
-pub(crate) fn channels_on(shards: u32, per_shard: usize) -> Result<Vec<(u32, String)>> {
+pub fn channels_on(shards: u32, per_shard: usize) -> Result<Vec<(u32, String)>> {
     let nodes = (1..=CORES as u64).map(|id| NodeInfo {
         id: NodeId(id),
         address: String::new(),

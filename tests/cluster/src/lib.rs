@@ -2,21 +2,18 @@
 //!
 //! The tests are black-box: they observe a running cluster only through its command line, files and network protocols.
 //! They open a node's store only after the node has stopped.
+//!
+//! A scenario that only the binary runs is a module of `main.rs`: a library's metadata would hold all of its async code.
 
 pub mod audit;
-mod backlog;
-pub mod catch_up;
 pub mod cleanup;
 pub mod clock;
 pub mod crash;
-mod deployment;
-pub mod devices;
+pub mod deployment;
 pub mod disk;
 pub mod fallback;
 pub mod figures;
 pub mod files;
-pub mod grey;
-pub mod growth;
 pub mod history;
 pub mod invitations;
 pub mod leader_kill;
@@ -25,29 +22,35 @@ pub mod linearizable;
 pub mod load;
 pub mod logs;
 pub mod member_search;
-pub mod migration;
 pub mod nodes;
 pub mod operate;
 pub mod phone;
-pub mod planes;
 pub mod pools;
-mod preload;
+pub mod preload;
 pub mod proxy;
-pub mod raid;
 pub mod regions;
-mod relay;
+pub mod relay;
 pub mod sdk;
-pub mod sealed_history;
 pub mod shard_loss;
 pub mod shards;
-mod single_node;
+pub mod single_node;
 pub mod status;
-mod storage;
+pub mod storage;
 pub mod system;
 pub mod throttle;
 pub mod trace;
 mod up;
 pub mod upgrade;
+
+// Modules of the binary that have unit tests. Running those here spares a second test executable.
+#[cfg(test)]
+pub mod devices;
+#[cfg(test)]
+pub mod planes;
+#[cfg(test)]
+pub mod raid;
+#[cfg(test)]
+pub mod upgrades;
 
 use std::path::Path;
 use std::time::Duration;
@@ -56,10 +59,10 @@ use anyhow::{Context, Result};
 pub use throng_harness::{cluster_file, ctl, process};
 
 /// The timeout of waits that normally take seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+pub const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Removes the directory of a stopped system, or keeps it for inspection if its run has failed.
-fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
+pub fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
     if has_passed {
         return std::fs::remove_dir_all(dir).with_context(|| format!("removing {}", dir.display()));
     }
@@ -68,7 +71,7 @@ fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
 }
 
 /// Prints a line of progress to stderr, and ignores write errors.
-fn progress(text: std::fmt::Arguments<'_>) {
+pub fn progress(text: std::fmt::Arguments<'_>) {
     use std::io::Write as _;
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -85,7 +85,7 @@ impl Load {
     }
 
     /// Like [`Self::paced`], but open-loop: messages become due at a fixed rate, and queue at their sender while an ack is late.
-    pub(crate) async fn open_loop(
+    pub async fn open_loop(
         clients: Vec<Client>,
         channels: Vec<String>,
         pace: Duration,

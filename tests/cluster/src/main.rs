@@ -2,6 +2,17 @@
 //!
 //! The report goes to stdout, and progress to stderr. Exit codes: 0 passed, 1 a check failed, 2 usage error, 3 could not run.
 
+mod backlog;
+mod catch_up;
+mod devices;
+mod grey;
+mod growth;
+mod migration;
+mod planes;
+mod raid;
+mod sealed_history;
+mod upgrades;
+
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,8 +27,13 @@ use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 use throng_cluster::{
-    catch_up, cleanup, devices, fallback, files, grey, growth, history, invitations, leader_kill,
-    linearizable, member_search, migration, operate, phone, planes, pools, raid, sealed_history, shard_loss,
+    cleanup, fallback, files, history, invitations, leader_kill, linearizable, member_search, operate, phone,
+    pools, shard_loss,
+};
+// What the modules above name as `crate::…`, here and in the library's unit tests.
+use throng_cluster::{
+    PATIENCE, audit, clean_up, ctl, deployment, disk, figures, ledger, load, logs, preload, process,
+    progress, proxy, relay, sdk, shards, single_node, status, storage, system, throttle, trace,
 };
 
 /// Fault tests with real processes: every acked write must be stored exactly once, and all replicas must agree.
@@ -341,7 +357,7 @@ struct Upgrade {
     turns: usize,
     /// Phases to run [default: all]
     #[arg(long = "only", value_name = "PHASE", value_delimiter = ',')]
-    phases: Vec<upgrade::Phase>,
+    phases: Vec<upgrades::Phase>,
     /// The release to upgrade from
     #[arg(long, value_name = "COMMIT", default_value = released::RELEASES[0].commit)]
     from: Release,
@@ -778,17 +794,17 @@ impl Deploy {
 impl Upgrade {
     async fn run(self) -> Result<ExitCode> {
         let (json, orders) = (self.common.json, self.orders()?);
-        let report = upgrade::run(&orders).await?;
+        let report = upgrades::run(&orders).await?;
         conclude(&report, json, report.holds(&orders.phases))
     }
 
-    fn orders(self) -> Result<upgrade::Orders> {
-        let phases = some_or_all(self.phases, &upgrade::Phase::ALL);
+    fn orders(self) -> Result<upgrades::Orders> {
+        let phases = some_or_all(self.phases, &upgrades::Phase::ALL);
         let python = self.python.or_else(|| {
-            let is_used = phases.contains(&upgrade::Phase::Clients);
+            let is_used = phases.contains(&upgrades::Phase::Clients);
             is_used.then(released::python).flatten()
         });
-        Ok(upgrade::Orders {
+        Ok(upgrades::Orders {
             binary: self.common.binary()?,
             released: match &self.old {
                 Some(binary) => Released::with(self.from, binary)?,

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 /// Compiles C source to a shared library in a directory, and returns its path.
-pub(crate) fn build(dir: &Path, name: &str, text: &str) -> Result<PathBuf> {
+pub fn build(dir: &Path, name: &str, text: &str) -> Result<PathBuf> {
     let (source, library) = (dir.join(format!("{name}.c")), dir.join(format!("{name}.so")));
     fs::write(&source, text).context("writing the interposer's source")?;
     let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());

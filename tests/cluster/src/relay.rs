@@ -28,6 +28,7 @@ type Recipients = watch::Sender<BTreeSet<String>>;
 type Events = watch::Sender<Vec<Value>>;
 
 /// It serves until the runtime ends.
+#[derive(Debug)]
 pub struct Relay {
     address: SocketAddr,
     recipients: Recipients,

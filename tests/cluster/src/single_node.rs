@@ -21,6 +21,7 @@ const API_PORTS: usize = 40;
 const EDGE_PORT: usize = 60;
 
 /// Dropping it kills the process.
+#[derive(Debug)]
 pub struct Node {
     pub id: usize,
     /// The data directory and the further keys of `[storage]` at the next start.

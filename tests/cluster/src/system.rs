@@ -68,7 +68,7 @@ pub struct Shape {
 
 impl Shape {
     /// Two edges, few shards, and the default log settings.
-    pub(crate) const LONG_LOGS: Self = Self {
+    pub const LONG_LOGS: Self = Self {
         edges: 2,
         regions: 0,
         management: 1,
@@ -79,7 +79,7 @@ impl Shape {
     };
 
     /// Frequent snapshots and log purges, so that a node needs a snapshot even after a short outage.
-    pub(crate) const SHORT_LOGS: Self = Self {
+    pub const SHORT_LOGS: Self = Self {
         snapshot_every: 150,
         log_keep: 50,
         ..Self::LONG_LOGS
@@ -178,7 +178,7 @@ impl System {
     }
 
     /// Like [`Self::start`], with environment variables for all processes.
-    pub(crate) async fn with_variables(
+    pub async fn with_variables(
         binary: &Binary,
         dir: &Path,
         seed: u64,
@@ -309,7 +309,7 @@ impl System {
     }
 
     /// The name and the `observe` address of each core node, and then of each edge.
-    pub(crate) fn observed(&self) -> Vec<(String, SocketAddr)> {
+    pub fn observed(&self) -> Vec<(String, SocketAddr)> {
         let cores = (1..=CORES).map(|id| (format!("core-{id}"), self.addresses.observe_core(id)));
         let edges = (1..=self.edges()).map(|id| (format!("edge-{id}"), self.addresses.observe_edge(id)));
         cores.chain(edges).collect()
@@ -325,7 +325,7 @@ impl System {
     }
 
     /// The process id of a running core node or edge.
-    pub(crate) fn pid(&self, party: Party) -> Result<u32> {
+    pub fn pid(&self, party: Party) -> Result<u32> {
         let process = match party {
             Party::Core(id) => self.cores[id - 1].as_ref(),
             Party::Edge(id) => self.edges[id - 1].as_ref(),
@@ -533,41 +533,41 @@ impl System {
     }
 
     /// Starts a stopped core node, and waits until it has printed `ready`.
-    pub(crate) fn start_core(&mut self, id: usize) -> Result<()> {
+    pub fn start_core(&mut self, id: usize) -> Result<()> {
         self.spawn_core(id)?;
         self.await_core(id)
     }
 
     /// Starts a stopped edge, and waits until it has printed `ready`.
-    pub(crate) fn start_edge(&mut self, id: usize) -> Result<()> {
+    pub fn start_edge(&mut self, id: usize) -> Result<()> {
         self.spawn_edge(id)?;
         self.await_edge(id)
     }
 
     /// Drains a core node, starts it with the current build, and waits until it has caught up.
-    pub(crate) fn restart_core(&mut self, id: usize) -> Result<()> {
+    pub fn restart_core(&mut self, id: usize) -> Result<()> {
         self.stop_core(id)?;
         self.start_core(id)?;
         self.await_whole().map(drop)
     }
 
-    pub(crate) fn status(&self) -> Result<Status> {
+    pub fn status(&self) -> Result<Status> {
         Status::ask(self.binary(), &self.cluster())
     }
 
     /// Waits until every shard has a leader and every replica has caught up.
-    pub(crate) fn await_whole(&self) -> Result<Status> {
+    pub fn await_whole(&self) -> Result<Status> {
         status::await_whole(self.binary(), &self.cluster(), PATIENCE)
     }
 
     /// Kills all core nodes, and reads the replicas in each one's store.
-    pub(crate) fn kill_and_read(&mut self) -> Result<Vec<Vec<Replica>>> {
+    pub fn kill_and_read(&mut self) -> Result<Vec<Vec<Replica>>> {
         self.kill_all()?;
         blocking(|| logs::read(&self.stores()))
     }
 
     /// Kills all processes, and removes their data if the run has passed.
-    pub(crate) fn finish(self, has_passed: bool) -> Result<()> {
+    pub fn finish(self, has_passed: bool) -> Result<()> {
         let dir = self.dir.clone();
         drop(self);
         crate::clean_up(&dir, has_passed)

@@ -245,7 +245,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "the length of an outage is the fault itself",
     ),
     (
-        "tests/cluster/src/upgrade/moderation.rs",
+        "tests/cluster/src/upgrades/moderation.rs",
         "the delay of a pre-send hook is the fault itself",
     ),
     (

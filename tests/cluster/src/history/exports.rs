@@ -15,7 +15,7 @@ use crate::process::{log_file, serve};
 use crate::up::until;
 
 /// Exports an app, imports it into an empty cluster in `dir`, and checks that the export of that one is equal, apart from ids.
-pub(crate) async fn move_app(source: &Ctl, dir: &Path) -> Result<()> {
+pub async fn move_app(source: &Ctl, dir: &Path) -> Result<()> {
     fs::create_dir_all(dir)?;
     let target = Ctl::new(&source.binary, &dir.join("empty"));
     let flags = ["--supervised", "--session-shards=2", "--core-nodes=1"];
