@@ -2,7 +2,7 @@
 //!
 //! An import stages the file in a temporary database and compares it with the cluster. It then revokes rights, applies the structure,
 //! appends the new messages and updates the stored ones. All state between runs is in the cluster: each channel's history says where to
-//! continue, and the [ledger] what earlier runs have done.
+//! continue, and the [import records](records) what earlier runs have done.
 
 mod batch;
 mod check;
@@ -11,10 +11,10 @@ mod erased;
 mod export;
 mod files;
 mod format;
-mod ledger;
 mod messages;
 mod reader;
 mod reconcile;
+mod records;
 mod references;
 mod removals;
 mod renames;
@@ -39,9 +39,9 @@ use throng_protocol::limits::PINS_MAX;
 use self::differences::Differences;
 use self::erased::ErasedUsers;
 use self::files::Files;
-use self::ledger::{Ledger, Phase};
 use self::messages::Import;
 use self::reconcile::Reconciler;
+use self::records::{Phase, Records};
 use self::removals::Turn;
 use self::renames::Renames;
 use self::stage::Stage;
@@ -146,14 +146,14 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         None => ErasedUsers::new(),
     };
     references::check_privacy(&stage)?;
-    let (ledger, differences) = (
-        Ledger::load(&stage, client, &source).await?,
+    let (records, differences) = (
+        Records::load(&stage, client, &source).await?,
         Differences::default(),
     );
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let mut files = Files::new(dir.unwrap_or(Path::new(".")))?;
     if client.is_some() {
-        adapt_to_cluster(&stage, &ledger, &mut files)?;
+        adapt_to_cluster(&stage, &records, &mut files)?;
     }
     let plan = Reconciler {
         stage: &stage,
@@ -161,7 +161,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
             stage: &stage,
             client,
         },
-        ledger: &ledger,
+        records: &records,
         differences: &differences,
         args,
     };
@@ -169,11 +169,11 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
     let import = Import::new(&plan, &files)?;
     import.inspect().await?;
     if let Some(client) = import.writer() {
-        ledger.write(client, Phase::Before).await?;
+        records.write(client, Phase::Before).await?;
         removals::apply(&stage, client, Turn::Rights).await?;
         create_structure(&stage, client).await?;
         removals::apply(&stage, client, Turn::Channels).await?;
-        ledger.write(client, Phase::After).await?;
+        records.write(client, Phase::After).await?;
     }
     import.append_all().await?;
     Box::pin(import.update_all()).await?;
@@ -199,8 +199,8 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
 }
 
 /// Takes the cluster's limit of files, or leaves out what an older cluster lacks.
-fn adapt_to_cluster(stage: &Stage, ledger: &Ledger<'_>, files: &mut Files) -> Result<(), Failure> {
-    let Some(limits) = &ledger.limits else {
+fn adapt_to_cluster(stage: &Stage, records: &Records<'_>, files: &mut Files) -> Result<(), Failure> {
+    let Some(limits) = &records.limits else {
         output::note(
             "below cluster version 5, an import removes and updates nothing, readmits kicked users, does not check whose names it \
              takes, and stores reactions without their users",
@@ -237,7 +237,7 @@ async fn compare_structure(plan: &Reconciler<'_>, source: &str, erased: &ErasedU
     plan.plan_removals().await?;
     if plan.args.dry_run {
         let channels_max = plan
-            .ledger
+            .records
             .limits
             .as_ref()
             .and_then(|limits| limits["channels"].as_u64());

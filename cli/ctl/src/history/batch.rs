@@ -42,7 +42,7 @@ pub struct Log {
     pub number: String,
     /// The time of the last message that an import has stored.
     pub imported_ms: u64,
-    /// Whether the run has noted in the ledger that it appends here.
+    /// Whether the run has noted in the import records that it appends here.
     pub is_claimed: bool,
     /// Whether the channel has stopped, so that the stage has lost the rest of its messages.
     pub is_stopped: bool,

@@ -127,7 +127,7 @@ async fn export(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure>
     if let Some(user) = &args.user {
         Box::pin(export.user(user.as_str())).await?;
     } else {
-        export.write_exact(&super::ledger::own_source(client))?;
+        export.write_exact(&super::records::own_source(client))?;
         if args.all {
             export.app_settings().await?;
             export.select_app().await?;

@@ -16,8 +16,8 @@ use throng_output::failure::Failure;
 use super::batch::{self, Batch, Log, LoggedMessage};
 use super::differences::Differences;
 use super::files::Files;
-use super::ledger::Ledger;
 use super::reconcile::Reconciler;
+use super::records::Records;
 use super::stage::{self, DECLARED, Stage};
 use super::structure::{self, text};
 use crate::bulk::client::Client;
@@ -61,7 +61,7 @@ impl Channel {
 pub struct Import<'a> {
     stage: &'a Stage,
     files: &'a Files,
-    ledger: &'a Ledger<'a>,
+    records: &'a Records<'a>,
     differences: &'a Differences,
     client: Option<&'a Client<'a>>,
     is_dry: bool,
@@ -82,7 +82,7 @@ impl<'a> Import<'a> {
         Ok(Self {
             stage,
             files,
-            ledger: plan.ledger,
+            records: plan.records,
             differences: plan.differences,
             client: plan.survey.client,
             is_dry: plan.args.dry_run,
@@ -217,13 +217,13 @@ impl<'a> Import<'a> {
         if !std::mem::replace(&mut channel.log.is_archived, true) {
             structure::archive(client, &path, true).await??;
         }
-        if !std::mem::replace(&mut channel.log.is_claimed, true) && self.ledger.limits.is_some() {
+        if !std::mem::replace(&mut channel.log.is_claimed, true) && self.records.limits.is_some() {
             if channel.log.number.is_empty() {
                 text(&client.get::<Value>(&path).await?["number"]).clone_into(&mut channel.log.number);
             }
             let sql = "SELECT max(at_ms) FROM messages WHERE channel = ? AND place IS NULL";
             let until_ms = self.stage.number(sql, [channel.id])?;
-            self.ledger
+            self.records
                 .claim_messages(client, &channel.log.number, head + 1, until_ms)
                 .await?;
         }

@@ -1,5 +1,5 @@
-//! Reduces the structure lines to the changes that a run makes, by a three-way merge of the file, the [ledger](super::ledger) and the
-//! cluster. It changes nothing in the cluster.
+//! Reduces the structure lines to the changes that a run makes, by a three-way merge of the file, the
+//! [import records](super::records) and the cluster. It changes nothing in the cluster.
 
 use serde_json::{Value, json};
 use throng_admin::datetime;
@@ -9,7 +9,7 @@ use throng_protocol::model::EVERYONE;
 use super::ImportArgs;
 use super::differences::Differences;
 use super::erased::ErasedUsers;
-use super::ledger::{Key, Ledger, Record, UNKNOWN, USER_KEY, digest, own_source};
+use super::records::{Key, Record, Records, UNKNOWN, USER_KEY, digest, own_source};
 use super::stage::{self, Stage, each_line};
 use super::structure::{self, STEPS, Step, items, text};
 use super::survey::{Kind, List, Survey};
@@ -22,7 +22,7 @@ const CHANNEL_FIELDS: [&str; 5] = ["title", "topic", "private", "roles", "user_g
 pub struct Reconciler<'a> {
     pub stage: &'a Stage,
     pub survey: Survey<'a>,
-    pub ledger: &'a Ledger<'a>,
+    pub records: &'a Records<'a>,
     pub differences: &'a Differences,
     pub args: &'a ImportArgs,
 }
@@ -76,7 +76,7 @@ impl Reconciler<'_> {
         };
         let is_same_app = source == stage::source_name(&own_source(client));
         let is_strict =
-            !(source.is_empty() || is_same_app || self.args.merge || self.ledger.limits.is_none());
+            !(source.is_empty() || is_same_app || self.args.merge || self.records.limits.is_none());
         let kind = if is_strict { "taken_names" } else { "merged_names" };
         let mut taken = self.check_users(kind)?;
         // An erasure removes the records of its user, so later runs cannot tell whose name it was.
@@ -93,7 +93,7 @@ impl Reconciler<'_> {
         }
         each_line!(self.stage, "group", |_, line| {
             let list = List::of(Kind::Group, line);
-            let record = self.ledger.get((&list.key, ""))?;
+            let record = self.records.get((&list.key, ""))?;
             let Some(group) = self.survey.find(&list, "").await? else {
                 continue;
             };
@@ -123,11 +123,11 @@ impl Reconciler<'_> {
     fn check_users(&self, kind: &'static str) -> Result<u64, Failure> {
         let (mut after, mut taken) = (String::new(), 0);
         let sql = "SELECT name, coalesce(id, ''), number FROM users WHERE name > ? ORDER BY name LIMIT 1";
-        while self.ledger.limits.is_some()
+        while self.records.limits.is_some()
             && let Some((user, id, number)) =
                 self.stage.row::<(String, String, Option<u64>)>(sql, [&after])?
         {
-            let (record, id) = (self.ledger.get((USER_KEY, &user))?, digest(&id));
+            let (record, id) = (self.records.get((USER_KEY, &user))?, digest(&id));
             let is_other = |known: &str| !id.is_empty() && !["", UNKNOWN, &id].contains(&known);
             let is_renamed =
                 "SELECT coalesce(min(number IS NOT ?2), 0) FROM known_ids WHERE id = ?1 AND id != ''";
@@ -185,9 +185,9 @@ impl Reconciler<'_> {
         let mut after = String::new();
         let sql = "SELECT name FROM users WHERE name > ? ORDER BY name LIMIT 1";
         while let Some((user,)) = self.stage.row::<(String,)>(sql, [&after])? {
-            if self.ledger.get((USER_KEY, &user))?.is_none() {
+            if self.records.get((USER_KEY, &user))?.is_none() {
                 let record = Record::default();
-                self.ledger.plan((USER_KEY, &user), 0, &record, Some(&record))?;
+                self.records.plan((USER_KEY, &user), 0, &record, Some(&record))?;
             }
             after = user;
         }
@@ -237,7 +237,7 @@ impl Reconciler<'_> {
                 self.differences.add("changed_rights", text);
             }
             if stored.is_none() && kind == Kind::UserGroups {
-                self.ledger.forget(&List::of(Kind::Users, &line).key)?;
+                self.records.forget(&List::of(Kind::Users, &line).key)?;
             }
             if kind == Kind::Members {
                 line["roles"] = json!(merged.changed.first().map(|_| items(&line["roles"])));
@@ -284,7 +284,7 @@ impl Reconciler<'_> {
                 is_known = is_known
                     || is_listed(&list, name)?
                     || self.survey.find(&list, name).await?.is_some()
-                    || (field == "users" && self.ledger.get((&list.key, name))?.is_some());
+                    || (field == "users" && self.records.get((&list.key, name))?.is_some());
             }
             match is_known {
                 true => known.push(name),
@@ -343,7 +343,7 @@ impl Reconciler<'_> {
             return Ok(false);
         }
         let record = self
-            .ledger
+            .records
             .get((&list.key, user))?
             .filter(|record| !record.is_pending);
         if list.kind == Kind::Bans {
@@ -352,7 +352,7 @@ impl Reconciler<'_> {
         }
         // The entries of lists end with a membership.
         let members = List::of(Kind::Members, line);
-        match self.ledger.get((&members.key, user))? {
+        match self.records.get((&members.key, user))? {
             Some(member) if self.survey.find(&members, user).await?.is_none() => Ok(!member.is_pending),
             _ => Ok(record.is_some()),
         }
@@ -367,7 +367,7 @@ impl Reconciler<'_> {
 
     /// Compares an item with its record, and plans the next one.
     fn merge(&self, item: &Item<'_>) -> Result<Merged, Failure> {
-        let stored = self.ledger.get(item.key)?;
+        let stored = self.records.get(item.key)?;
         let base = stored.clone().filter(|_| item.exists).unwrap_or_default();
         let mut after = Record {
             is_own: base.is_own || !item.exists,
@@ -391,7 +391,7 @@ impl Reconciler<'_> {
             after.fields.push(new.unwrap_or_else(|| old.to_owned()));
         }
         if stored.is_none() || base.is_pending || before != after {
-            self.ledger.plan(item.key, item.number, &before, Some(&after))?;
+            self.records.plan(item.key, item.number, &before, Some(&after))?;
         }
         let is_own = after.is_own;
         Ok(Merged { is_own, changed })
@@ -438,7 +438,7 @@ impl Reconciler<'_> {
         self.stage
             .run("INSERT OR IGNORE INTO listed VALUES (?, '')", [&list.key])?;
         if !exists {
-            self.ledger.forget(&(digest(list.group) + "/"))?;
+            self.records.forget(&(digest(list.group) + "/"))?;
         }
         if let Some(creator) = line["creator"].as_str() {
             self.stage.run(
@@ -489,7 +489,7 @@ impl Reconciler<'_> {
         };
         let mut todo = line.clone();
         let Some(stored) = stored else {
-            return self.ledger.forget(&access.key).map(|()| Some(todo));
+            return self.records.forget(&access.key).map(|()| Some(todo));
         };
         let has_changed = |field: &str| merged.changed.contains(&field);
         let is_private = line["private"] == true;
@@ -500,7 +500,7 @@ impl Reconciler<'_> {
         }
         // A file that declares the access list complete has also dropped the roles and user groups that the line lacks.
         let has_rules = |field| !line[field].is_null();
-        let record = self.ledger.get((&list.record(name).0, ""))?.unwrap_or_default();
+        let record = self.records.get((&list.record(name).0, ""))?.unwrap_or_default();
         let drops_rules = [3, 4]
             .into_iter()
             .any(|index| !record.field(index).is_empty() && !has_rules(CHANNEL_FIELDS[index]));

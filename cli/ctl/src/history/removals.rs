@@ -4,8 +4,8 @@ use hyper::Method;
 use serde_json::{Value, json};
 use throng_output::failure::Failure;
 
-use super::ledger::Record;
 use super::reconcile::{Reconciler, complete_kind, field_digest};
+use super::records::Record;
 use super::stage::{self, DECLARED, HAS_MESSAGES, Stage, each_line};
 use super::structure::{self, PAGE_LINES, channel_path, items, text};
 use super::survey::{Kind, List};
@@ -48,7 +48,7 @@ impl Reconciler<'_> {
         while let Some((next, json)) = self.stage.row::<(String, String)>(sql, (&list.key, &name))? {
             name = next;
             let (key, user) = list.record(&name);
-            let record = self.ledger.get((&key, user))?.unwrap_or_default();
+            let record = self.records.get((&key, user))?.unwrap_or_default();
             if let Some(reason) = self
                 .reason_to_keep(list, &name, &stage::value(&json), &record)
                 .await?
@@ -77,7 +77,7 @@ impl Reconciler<'_> {
             self.differences
                 .add("removed", format_args!("{name} from {list}"));
             let is_pending = true;
-            self.ledger
+            self.records
                 .plan((&key, user), 0, &Record { is_pending, ..record }, None)?;
             self.stage.run(
                 "DELETE FROM surveyed_items WHERE list = ? AND name = ?",
@@ -122,7 +122,7 @@ impl Reconciler<'_> {
         {
             return Ok(Some("the file has its messages"));
         }
-        let runs = self.ledger.claimed_messages(text(&stored["number"]))?;
+        let runs = self.records.claimed_messages(text(&stored["number"]))?;
         let until_ms = runs.iter().map(|run| run.1).max().unwrap_or(0);
         let page: Value = client
             .get(&format!("{}/messages?limit=1", channel_path(list.group, name)))

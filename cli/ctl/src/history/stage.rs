@@ -48,7 +48,7 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 /// - `stored` has the cluster's messages that are not in the file, and `updates` those that differ from it.
 /// - A `list` is the key of a [`List`], or a [`messages_key`]. `losses` has those with a refused line, or the empty key if
 ///   that could belong to any. `listed` has the file's items, and `surveyed_items` the cluster's.
-/// - `records`, `known_ids`, `obsolete` and `writes` belong to the [ledger](super::ledger).
+/// - `records`, `known_ids`, `obsolete` and `writes` belong to the [import records](super::records).
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
     CREATE TABLE structure (line INTEGER PRIMARY KEY, type, json);

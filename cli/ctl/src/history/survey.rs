@@ -5,7 +5,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 use throng_output::failure::Failure;
 
-use super::ledger::digest;
+use super::records::digest;
 use super::stage::{self, Stage};
 use super::structure::{PROFILES_MAX, items, text};
 use crate::bulk::client::{Client, escape};

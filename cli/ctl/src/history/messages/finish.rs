@@ -26,7 +26,7 @@ impl Import<'_> {
         let Some((line, difference)) = self.stage.row::<(u64, u8)>(sql, [channel.id])? else {
             return Ok(());
         };
-        if self.ledger.limits.is_none() {
+        if self.records.limits.is_none() {
             let reason = "its edits and deletions need cluster version 5; finish the upgrade, and run again";
             return self.stop(&channel, line, reason);
         }
@@ -64,7 +64,7 @@ impl Import<'_> {
             (channel.id, i64::MAX),
         )?;
         let is_open = channel.log.head > 0 && !channel.log.is_archived && !channel.log.was_archived;
-        let earlier = self.ledger.loss(&channel.log.number)?;
+        let earlier = self.records.loss(&channel.log.number)?;
         let loss = match self.stage.first_loss(&channel.key())? {
             _ if self.accepts_loss || is_open => None,
             Some(line) => Some((line, "the line is refused")),
@@ -88,7 +88,9 @@ impl Import<'_> {
         };
         let from_ms = loss.map(|_| first_ms.min(earlier.unwrap_or(u64::MAX)));
         if from_ms != earlier && !channel.log.number.is_empty() {
-            self.ledger.set_loss(client, &channel.log.number, from_ms).await?;
+            self.records
+                .set_loss(client, &channel.log.number, from_ms)
+                .await?;
         }
         // A channel is archived before its first message, and this one has none.
         if loss.is_some() && channel.log.head == 0 && channel.flags & DECLARED != 0 {

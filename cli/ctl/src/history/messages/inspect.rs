@@ -102,7 +102,7 @@ impl Import<'_> {
             let line = stage::value(&line);
             complete = line["from_ms"].as_u64().unwrap_or(0)..line["until_ms"].as_u64().unwrap_or(u64::MAX);
         }
-        let runs = self.ledger.claimed_messages(&channel.log.number)?;
+        let runs = self.records.claimed_messages(&channel.log.number)?;
         Ok(Scope { complete, runs })
     }
 
@@ -249,7 +249,7 @@ impl Import<'_> {
     /// Drops the updates that a channel cannot take, and reports the others.
     fn report_updates(&self, channel: &Channel) -> Result<(), Failure> {
         let is_excluded = self.excluded(channel)?.is_some();
-        if is_excluded || channel.is_live() || self.ledger.limits.is_none() {
+        if is_excluded || channel.is_live() || self.records.limits.is_none() {
             let first = if is_excluded {
                 Difference::Deleted
             } else {

@@ -78,7 +78,7 @@ pub enum Phase {
 }
 
 #[derive(Debug)]
-pub struct Ledger<'a> {
+pub struct Records<'a> {
     stage: &'a Stage,
     /// The start of the source's keys.
     prefix: String,
@@ -86,28 +86,28 @@ pub struct Ledger<'a> {
     pub limits: Option<Value>,
 }
 
-impl<'a> Ledger<'a> {
+impl<'a> Records<'a> {
     /// Stages the records of a source. Files without one share the empty source.
     pub async fn load(stage: &'a Stage, client: Option<&Client<'_>>, source: &str) -> Result<Self, Failure> {
-        let mut ledger = Self {
+        let mut records = Self {
             stage,
             prefix: digest(source) + "/",
             limits: None,
         };
-        let Some(client) = client else { return Ok(ledger) };
+        let Some(client) = client else { return Ok(records) };
         let outdated = Failure::outdated_node("").next;
         match client.get("/v1/import/limits").await {
             Err(failure) if [FINISH_UPGRADE, &outdated].contains(&failure.next.as_str()) => {
-                return Ok(ledger);
+                return Ok(records);
             }
-            limits => ledger.limits = Some(limits?),
+            limits => records.limits = Some(limits?),
         }
-        let first = format!("{ROUTE}?prefix={}", escape(&ledger.prefix));
+        let first = format!("{ROUTE}?prefix={}", escape(&records.prefix));
         let mut next = Some(first.clone());
         while let Some(route) = next {
             let page: Value = client.get(&route).await?;
             for record in items(&page["records"]) {
-                let key = text(&record["key"]).strip_prefix(&ledger.prefix);
+                let key = text(&record["key"]).strip_prefix(&records.prefix);
                 let row = (key, record["user_number"].as_u64(), text(&record["value"]));
                 stage.run("INSERT OR IGNORE INTO records VALUES (?, ?, ?)", row)?;
                 if key == Some(USER_KEY) {
@@ -122,7 +122,7 @@ impl<'a> Ledger<'a> {
                 .as_str()
                 .map(|after| format!("{first}&after={}", escape(after)));
         }
-        Ok(ledger)
+        Ok(records)
     }
 
     /// A record as the cluster has it, or will have it before the changes that are planned so far.
@@ -172,7 +172,7 @@ impl<'a> Ledger<'a> {
         for sql in queries {
             let mut last = 0_u64;
             loop {
-                let mut records = Vec::new();
+                let mut page = Vec::new();
                 for row in self
                     .stage
                     .rows::<(u64, String, String, u64, String)>(sql, (last, RECORDS_MAX))?
@@ -182,13 +182,13 @@ impl<'a> Ledger<'a> {
                         format!("{}{key}", self.prefix),
                         Some(user).filter(|user| !user.is_empty()),
                     );
-                    records.push(json!({ "key": key, "user": user, "user_number": number, "value": value }));
+                    page.push(json!({ "key": key, "user": user, "user_number": number, "value": value }));
                     last = id;
                 }
-                if records.is_empty() {
+                if page.is_empty() {
                     break;
                 }
-                self.send(client, &records).await?;
+                self.send(client, &page).await?;
             }
         }
         Ok(())
