@@ -214,6 +214,9 @@ impl Reconciler<'_> {
             }
             Step::Bans => (Kind::Bans, &["until_ms"]),
             Step::Members => {
+                let sql = "DELETE FROM unlisted_creators WHERE list = ? AND name = ?";
+                self.stage
+                    .run(sql, (List::of(Kind::Members, &line).key, text(&line["user"])))?;
                 self.drop_unknown(number, &mut line, "roles", &[Kind::Roles])
                     .await?;
                 (Kind::Members, &["roles"])
@@ -447,6 +450,10 @@ impl Reconciler<'_> {
             )?;
             if !exists {
                 self.merge_item(&members, creator, (number, &line), &[]).await?;
+            }
+            if !exists || self.survey.find(&members, creator).await?.is_some() {
+                let sql = "REPLACE INTO unlisted_creators VALUES (?, ?)";
+                self.stage.run(sql, (&members.key, creator))?;
             }
         }
         let merged = self.merge(&Item {

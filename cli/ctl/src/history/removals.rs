@@ -41,6 +41,13 @@ impl Reconciler<'_> {
     /// `declared` is the list that the `complete` line names.
     async fn remove_omitted(&self, list: &List<'_>, declared: &List<'_>) -> Result<(), Failure> {
         self.survey.load(list).await?;
+        let sql = "SELECT name FROM unlisted_creators WHERE list = ?";
+        if let Some((name,)) = self.stage.row::<(String,)>(sql, [&list.key])? {
+            let text = format_args!(
+                "{name} is in {list} although the list omits it: the `group` line names this creator"
+            );
+            self.differences.add("kept_in", text);
+        }
         let refused = self.stage.first_loss(&declared.key)?;
         let sql = "SELECT name, json FROM surveyed_items WHERE list = ?1 AND name > ?2
             AND NOT EXISTS (SELECT 1 FROM listed WHERE list = ?1 AND name = surveyed_items.name) ORDER BY name LIMIT 1";

@@ -48,6 +48,7 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 /// - `stored` has the cluster's messages that are not in the file, and `updates` those that differ from it.
 /// - A `list` is the key of a [`List`], or a [`messages_key`]. `losses` has those with a refused line, or the empty key if
 ///   that could belong to any. `listed` has the file's items, and `surveyed_items` the cluster's.
+///   `unlisted_creators` has those who are members by a `group` line alone.
 /// - `records`, `known_ids`, `obsolete` and `writes` belong to the [import records](super::records).
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
@@ -57,6 +58,7 @@ const SCHEMA: &str = "
     CREATE TABLE losses (list PRIMARY KEY, line) WITHOUT ROWID;
     CREATE TABLE users (name PRIMARY KEY, id, number, json) WITHOUT ROWID;
     CREATE TABLE listed (list, name, PRIMARY KEY (list, name)) WITHOUT ROWID;
+    CREATE TABLE unlisted_creators (list PRIMARY KEY, name) WITHOUT ROWID;
     CREATE TABLE complete (list PRIMARY KEY, json) WITHOUT ROWID;
     CREATE TABLE surveyed (list PRIMARY KEY) WITHOUT ROWID;
     CREATE TABLE surveyed_items (list, name, json, PRIMARY KEY (list, name)) WITHOUT ROWID;

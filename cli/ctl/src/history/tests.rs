@@ -180,6 +180,21 @@ async fn a_file_is_refused_if_it_would_merge_people_or_miss_a_revocation() {
 }
 
 #[tokio::test]
+async fn a_creator_whom_a_complete_member_list_omits_is_reported() {
+    let group = r#"{"type":"group","group":"g","creator":"ann"}"#;
+    let complete = r#"{"type":"complete","group":"g","list":"members"}"#;
+    let [ann, bob] = ["ann", "bob"].map(|user| format!(r#"{{"type":"member","group":"g","user":"{user}"}}"#));
+    for (lines, due) in [
+        ([group, bob.as_str(), complete], json!({"kept_in": 1})),
+        ([group, ann.as_str(), complete], json!({})),
+        ([group, bob.as_str(), ""], json!({})),
+    ] {
+        let (report, _) = dry_run(lines.join("\n")).await.unwrap();
+        assert_eq!(report["differences"], due, "{lines:?}");
+    }
+}
+
+#[tokio::test]
 async fn channels_wait_for_each_other_and_only_a_cycle_or_a_later_original_loses_a_quote() {
     let quoting = |channel: &str, id: u64, ms: u64, other: &str, quoted: u64| {
         message(
