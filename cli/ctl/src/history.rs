@@ -242,6 +242,7 @@ async fn compare_structure(plan: &Reconciler<'_>, source: &str, erased: &ErasedU
             .as_ref()
             .and_then(|limits| limits["channels"].as_u64());
         references::predict(plan.survey, channels_max).await?;
+        settings::predict(plan.survey).await?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use axum::extract::State;
 use serde::Deserialize;
 use throng_protocol::cluster::FenceRequest;
 use throng_protocol::ids::GroupId;
+use throng_protocol::limits::REACTIONS_MAX;
 use throng_protocol::model::ReactionName;
 use throng_protocol::rpc;
 
@@ -24,6 +25,19 @@ pub struct AllowedReactions {
     /// Different emoji or names, each of 1 to 64 bytes. An empty list turns reactions off.
     #[cfg_attr(test, schema(value_type = Vec<String>, example = json!(["👍", "🎉"])))]
     allowed: Vec<ReactionName>,
+}
+
+impl AllowedReactions {
+    /// Predicts the check of the group's shard.
+    pub fn check(&self) -> Result<(), ApiError> {
+        let names = &self.allowed;
+        if names.len() > REACTIONS_MAX || (0..names.len()).any(|index| names[..index].contains(&names[index]))
+        {
+            let text = format!("a group allows at most {REACTIONS_MAX} reactions, each listed once");
+            return Err(ApiError::invalid(text).with_fields(&["allowed"]));
+        }
+        Ok(())
+    }
 }
 
 /// Restrict the reactions of a group

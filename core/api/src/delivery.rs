@@ -75,7 +75,7 @@ pub struct NewDelivery {
 
 impl NewDelivery {
     /// Reports the valid values for a mode of any type, and for any invalid rate, also a negative, fractional or huge one.
-    fn validate(self) -> Result<DeliverySettings, ApiError> {
+    pub fn validate(self) -> Result<DeliverySettings, ApiError> {
         let mode = self
             .mode
             .map(serde_json::from_value::<AllowedDelivery>)

@@ -71,6 +71,10 @@ impl ApiError {
         self.code
     }
 
+    pub fn into_text(self) -> String {
+        self.text
+    }
+
     pub fn new(code: Code, text: impl Into<String>) -> Self {
         Self {
             status: status(code),

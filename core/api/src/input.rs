@@ -121,7 +121,7 @@ async fn authorized_body(request: Request, api: &Api) -> Result<Text, ApiError> 
 /// Formats a parser's message about the field at a path.
 type ErrorFormatter = fn(&str, &str) -> String;
 
-fn describe(path: &str, message: &str) -> String {
+pub fn describe(path: &str, message: &str) -> String {
     match path {
         // The top level, or a syntax error in one of its keys.
         "." | "?" => message.to_owned(),
@@ -181,7 +181,7 @@ fn describe_redacted(path: &str, message: &str) -> String {
     describe(path, &format!("{problem}, expected {expected}"))
 }
 
-fn object<T: DeserializeOwned>(text: &str, describe: ErrorFormatter) -> Result<T, ApiError> {
+pub fn object<T: DeserializeOwned>(text: &str, describe: ErrorFormatter) -> Result<T, ApiError> {
     if !text.starts_with('{') {
         return Err(ApiError::invalid(match text {
             "" => "the body is missing; expected a JSON object",

@@ -78,6 +78,8 @@ mod routes;
 mod sanctions;
 mod search;
 mod serve;
+#[doc(hidden)]
+pub mod setting_checks;
 mod settings;
 mod signals;
 mod suspensions;

@@ -32,6 +32,18 @@ impl ListUpdates {
         let interval_s = interval_s.max(*LIST_INTERVALS_S.start()).into();
         Self { interval_s }
     }
+
+    /// The validated interval.
+    pub fn seconds(self) -> Result<u8, ApiError> {
+        let Self { interval_s } = self;
+        let seconds = u8::try_from(interval_s).ok();
+        seconds
+            .filter(|seconds| LIST_INTERVALS_S.contains(seconds))
+            .ok_or_else(|| {
+                let (min, max) = LIST_INTERVALS_S.into_inner();
+                ApiError::invalid(format!("`interval_s` is {min} to {max}, not {interval_s}"))
+            })
+    }
 }
 
 /// Set the list update interval of a group
@@ -48,15 +60,9 @@ pub async fn set_list_updates(
     State(api): State<Api>,
     caller: Caller,
     Names(group): Names<GroupId>,
-    Input(ListUpdates { interval_s }): Input<ListUpdates>,
+    Input(updates): Input<ListUpdates>,
 ) -> Result<Json<FenceAck>, ApiError> {
-    let seconds = u8::try_from(interval_s).ok();
-    let Some(seconds) = seconds.filter(|seconds| LIST_INTERVALS_S.contains(seconds)) else {
-        let (min, max) = LIST_INTERVALS_S.into_inner();
-        return Err(ApiError::invalid(format!(
-            "`interval_s` is {min} to {max}, not {interval_s}"
-        )));
-    };
+    let seconds = updates.seconds()?;
     let request = rpc!(FenceRequest::SetListInterval { seconds }).of(&caller.app, &group);
     Ok(Json(call_fenced(&api, request).await?))
 }

@@ -15,7 +15,8 @@ use throng_protocol::ids::{AppId, GroupId};
 use throng_protocol::rpc;
 
 pub use client::hook_client;
-pub(crate) use policies::remove_override;
+pub(crate) use policies::{check_policy, remove_override};
+pub(crate) use word_lists::check_word_list;
 
 use crate::caller::Caller;
 use crate::error::ApiError;

@@ -11,6 +11,7 @@ use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, UserId, Use
 use throng_protocol::notify::{GroupDefaults, LocalTime, NotifyLevel, UserSettings};
 use throng_protocol::rpc;
 
+pub use defaults::NewNotificationDefault;
 pub use json::{EffectiveLevel, NotificationLevel};
 
 use crate::Api;

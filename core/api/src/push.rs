@@ -8,6 +8,7 @@ mod status;
 
 pub use control::{PushPause, PushTest};
 pub use explain::PushExplanation;
+pub(crate) use policy_json::PushPolicy;
 pub use status::{PushFailure, PushProvider, PushQuotaState, PushStatus, PushWorker, PushWorkerState};
 
 use crate::routes::{Routes, routes};

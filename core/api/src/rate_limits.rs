@@ -10,7 +10,7 @@ use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
 use throng_protocol::rate_limit::{Rule, Scope, Target};
 use throng_protocol::rpc;
 
-use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
+pub use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
 use crate::caller::Caller;
 use crate::channel_lookup::find_channel;
 use crate::error::ApiError;
@@ -224,7 +224,7 @@ pub async fn remove_deleted(api: &Api, app: &AppId, removal: RuleChange) -> Resu
 }
 
 /// The target of the back end's defaults for the scope in a path.
-fn default_target(name: &str) -> Result<Target, ApiError> {
+pub fn default_target(name: &str) -> Result<Target, ApiError> {
     match name.parse::<Scope>() {
         Ok(Scope::App) => Err(ApiError::invalid(
             "the path: `scope` is group, channel or user; the cluster's operator sets app-wide limits, with `throng ctl limits`",

@@ -78,6 +78,20 @@ pub struct SettingsPatch {
     private_groups: Option<bool>,
 }
 
+impl SettingsPatch {
+    pub fn check(&self) -> Result<(), ApiError> {
+        if self
+            .report_evidence_seconds
+            .flatten()
+            .is_some_and(|seconds| seconds > EVIDENCE_SECONDS_MAX)
+        {
+            let text = format!("at most {EVIDENCE_SECONDS_MAX} seconds (a year) are allowed");
+            return Err(ApiError::invalid(text).with_fields(&["report_evidence_seconds"]));
+        }
+        Ok(())
+    }
+}
+
 /// Get the settings of the app
 #[cfg_attr(test, utoipa::path(
     get,
@@ -102,14 +116,7 @@ pub async fn update_settings(
     Caller { app }: Caller,
     Input(patch): Input<SettingsPatch>,
 ) -> Result<Json<Settings>, ApiError> {
-    if patch
-        .report_evidence_seconds
-        .flatten()
-        .is_some_and(|seconds| seconds > EVIDENCE_SECONDS_MAX)
-    {
-        let text = format!("at most {EVIDENCE_SECONDS_MAX} seconds (a year) are allowed");
-        return Err(ApiError::invalid(text).with_fields(&["report_evidence_seconds"]));
-    }
+    patch.check()?;
     let update = AppSettingsUpdate {
         clients_set_profiles: patch.clients_set_profiles,
         clients_set_titles: patch.clients_set_titles,

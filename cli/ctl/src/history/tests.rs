@@ -136,6 +136,75 @@ async fn a_dry_run_finds_the_first_line_above_each_limit() {
 }
 
 #[tokio::test]
+async fn a_dry_run_checks_the_value_of_every_setting() {
+    let (app, group, channel) = (
+        json!({}),
+        json!({"group": "g"}),
+        json!({"group": "g", "channel": "c"}),
+    );
+    let named = |name: &str| json!({"name": name});
+    let words = |words: &[&str]| json!({"action": "mask", "words": words});
+    let rate = |rate: u32| json!({"message": {"rate": rate}});
+    let field = |name: &str, valid: Value, invalid: Value| [json!({name: valid}), json!({name: invalid})];
+    for (owner, setting, [valid, invalid]) in [
+        (
+            &app,
+            "app",
+            field("report_evidence_seconds", json!(1), json!(u32::MAX)),
+        ),
+        (&named("rude"), "word_list", [words(&["a"]), words(&[""])]),
+        (
+            &named("rude"),
+            "word_list",
+            [words(&["a"].repeat(20_000)), words(&["a"].repeat(20_001))],
+        ),
+        (&app, "moderation", field("word_lists", json!(["a"]), json!("a"))),
+        (&named("user"), "rate_limits", [rate(1), rate(0)]),
+        (&group, "rate_limits", [rate(1), rate(0)]),
+        (
+            &channel,
+            "rate_limits",
+            field("slow_mode", json!({"seconds": 5}), json!({"seconds": u32::MAX})),
+        ),
+        (
+            &group,
+            "push_policy",
+            field("named_window_s", json!(5), json!(u32::MAX)),
+        ),
+        (
+            &group,
+            "limits",
+            field("body_bytes", json!(4_000), json!(1 << 30)),
+        ),
+        (&group, "list_updates", field("interval_s", json!(5), json!(0))),
+        (&group, "presence", field("visible", json!(true), json!("yes"))),
+        (
+            &group,
+            "reactions",
+            field("allowed", json!(["a"]), json!(["a", "a"])),
+        ),
+        (&group, "delivery", field("mode", json!("complete"), json!("all"))),
+        (
+            &channel,
+            "notifications",
+            field("level", json!("none"), json!("never")),
+        ),
+        (
+            &channel,
+            "retention",
+            field("max_age_ms", json!(2_592_000_000_u64), json!(30)),
+        ),
+    ] {
+        for (value, refusals) in [(valid, 0), (invalid, 1)] {
+            let mut line = owner.clone();
+            (line["type"], line["setting"], line["value"]) = (json!("settings"), json!(setting), value);
+            let (report, refused) = dry_run(line.to_string()).await.unwrap();
+            assert_eq!(report["refused"], refusals, "{setting}: {refused}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_loss_closes_its_channel_and_an_unreadable_line_all() {
     let whole = [message("a", "1", 0, ""), message("b", "1", 0, "")].join("\n");
     for (line, closed) in [

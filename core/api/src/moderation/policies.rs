@@ -159,6 +159,11 @@ pub(crate) async fn remove_override(api: &Api, app: &AppId, group: &GroupId) -> 
     }
 }
 
+/// Validates the form of a policy. Only the cluster knows the names in it.
+pub(crate) fn check_policy(body: &str) -> Result<(), ApiError> {
+    crate::setting_checks::parse::<NewModerationPolicy>(body).map(drop)
+}
+
 async fn set(
     api: &Api,
     app: &AppId,

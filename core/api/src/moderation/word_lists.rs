@@ -119,6 +119,24 @@ pub(super) struct CheckedText {
     text: String,
 }
 
+/// Validates a list as its route does, and its entries as the meta shard does.
+pub(crate) fn check_word_list(name: &str, body: &str) -> Result<(), ApiError> {
+    crate::webhooks::check_name(name)?;
+    let list: NewWordList = crate::setting_checks::parse(body)?;
+    let max = moderation::WORD_BYTES_MAX;
+    let is_invalid = |word: &String| !(1..=max).contains(&word.len()) || word.contains(char::is_control);
+    for (field, entries) in [
+        ("words", list.words),
+        ("exceptions", list.exceptions.unwrap_or_default()),
+    ] {
+        if let Some(index) = entries.iter().position(is_invalid) {
+            let text = format!("`{field}[{index}]`: a word has 1 to {max} bytes and no control characters");
+            return Err(ApiError::invalid(text));
+        }
+    }
+    Ok(())
+}
+
 fn action_name(action: WordAction) -> &'static str {
     match action {
         WordAction::Reject => "reject",

@@ -133,6 +133,22 @@ impl NewSlowMode {
 }
 
 impl Update {
+    /// Predicts the meta shard's check against the operator's limits for the whole app.
+    pub fn check_within(
+        &self,
+        scope: Scope,
+        app_limit: &dyn Fn(Kind) -> Option<Limit>,
+    ) -> Result<(), ApiError> {
+        for &(kind, limit) in &self.0 {
+            let Some(limit) = limit else { continue };
+            let target = Target::Each(scope);
+            let rule = Rule { target, kind, limit };
+            rule.check(app_limit(kind))
+                .map_err(|error| invalid(&rule, &error))?;
+        }
+        Ok(())
+    }
+
     /// Whether it does more than remove limits.
     pub fn sets_any(&self) -> bool {
         self.0.iter().any(|(_, limit)| limit.is_some())
