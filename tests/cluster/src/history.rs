@@ -2,6 +2,7 @@
 
 mod checks;
 pub mod exports;
+pub mod kill;
 mod lines;
 mod round_trip;
 mod two_runs;

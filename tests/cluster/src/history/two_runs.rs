@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hyper::Method;
@@ -12,8 +11,9 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use throng_client::GroupId;
 use throng_harness::poll;
+use throng_protocol::cluster::import::message_id;
 
-use super::{SAMPLE_INTERVAL, Stage};
+use super::{SAMPLE_INTERVAL, Stage, kill};
 use crate::{PATIENCE, ctl, sdk};
 
 const USERS: [&str; 7] = ["host", "ann", "bob", "cat", "dan", KICKED, ERASED];
@@ -24,6 +24,9 @@ const ERASED: &str = "eve";
 const GUEST: &str = "guest";
 
 const CHANNELS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
+
+/// The final run gets more responses than this after its first write: it reads the group twice, and reopens every channel.
+const CERTAIN_RESPONSES: u32 = 8;
 
 /// A chat service, as the lines of its export without their group.
 struct Source {
@@ -222,6 +225,21 @@ impl Migration<'_> {
         Ok(report)
     }
 
+    /// Kills a final run this many responses after it has first changed its records. Returns `false` if it has ended earlier.
+    async fn kill(&self, source: &Source, mut responses: u32) -> Result<bool> {
+        let (file, prefix) = self.write(source)?;
+        let route = format!("import/records?prefix={:x}/", message_id(&self.name).0);
+        let (before, mut has_written) = (self.stage.get(&route).await?, false);
+        let is_due = async || {
+            has_written = has_written || self.stage.get(&route).await? != before;
+            let is_due = has_written && responses == 0;
+            responses = responses.saturating_sub(has_written.into());
+            Ok(is_due)
+        };
+        let args = ["history", "import", &file.to_string_lossy(), &prefix, "--finish"];
+        kill::when(&self.stage.ctl, &args, is_due).await
+    }
+
     /// What the app does in throng, none of which an import may undo.
     async fn moderate(&self) -> Result<()> {
         let Self { stage, name } = self;
@@ -304,17 +322,14 @@ pub(super) async fn check(stage: &Stage, seed: u64) -> Result<()> {
     let plan = twice.import(&source, &["--dry-run"]).await?;
     ensure!(twice.view().await? == before, "the dry run has changed the group");
     if seed.is_multiple_of(2) {
-        let (file, prefix) = twice.write(&source)?;
-        let mut tool =
-            stage
-                .ctl
-                .spawn(&["history", "import", &file.to_string_lossy(), &prefix, "--finish"])?;
-        let _ = tokio::time::timeout(
-            Duration::from_millis(source.random.random_range(0..400)),
-            tool.wait(),
-        )
-        .await;
-        tool.kill().await?;
+        let responses = source.random.random_range(0..CERTAIN_RESPONSES);
+        ensure!(
+            twice.kill(&source, responses).await?,
+            "the import has ended before the kill"
+        );
+        // This one reaches the later phases too, and so may miss.
+        let responses = source.random.random_range(0..10 * CERTAIN_RESPONSES);
+        twice.kill(&source, responses).await?;
     }
     let report = twice.import(&source, &["--finish"]).await?;
     let is_as_planned = ["differences", "imported"]
