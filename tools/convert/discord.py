@@ -181,6 +181,8 @@ class Converter:
                 break
         channel, dates = {**header["channel"], "guild": header["guild"]}, header.get("dateRange") or {}
         exported_ms = epoch_ms(header["exportedAt"]) if header.get("exportedAt") else Span().end
+        if header.get("exportedAt"):
+            self.history.exported_ms = max(self.history.exported_ms, exported_ms)
         before = epoch_ms(dates["before"]) if dates.get("before") else exported_ms
         times = Span(epoch_ms(dates["after"]) + 1 if dates.get("after") else 0, min(before, exported_ms))
         if str(channel["type"]) in THREADS:

@@ -22,7 +22,7 @@ from typing import IO, Any
 
 from download import Downloader, Failed, host, read_token
 from errors import DAMAGED, MALFORMED, BadInput, Unreadable, reason
-from times import EARLIEST_MS, Span, span
+from times import EARLIEST_MS, Span, moment, span
 
 Json = dict[str, Any]
 
@@ -161,6 +161,8 @@ class History:
         self.damaged: set[str] = set()
         self.first_problem, self.downloads, self.failed_downloads = "", 0, 0
         self.downloader: Downloader | None = None
+        # When the last export was made; 0 if that is unknown.
+        self.exported_ms = 0
         # Of several exports, the number of the one that is being read.
         self.generation = 0
         known = json.loads(Path(self.location).read_bytes()) if Path(self.location).exists() else {}
@@ -338,7 +340,8 @@ class History:
         save(self.out / "names.json", json.dumps(self.names, indent=1, ensure_ascii=False))
         self.write_reports()
         with partial.open("wb") as file:
-            file.write(encoded({"type": "source", "source": self.names["source:name"]}).encode())
+            source = {"type": "source", "source": self.names["source:name"], "exported_ms": self.exported_ms}
+            file.write(encoded(source).encode())
             for chat, stored in self.database.execute("SELECT chat, line FROM lines ORDER BY chat, at, rank, rowid"):
                 line = json.loads(stored)
                 pins[chat] += "pinned_ms" in line
@@ -356,6 +359,7 @@ def arguments(description: str | None, hosts: str = "", has_lists: bool = True) 
     add("--out", required=True, type=Path, metavar="DIR", help="use the same one for later exports")
     add("--group", metavar="NAME", help="the name of the group in throng")
     add("--source", metavar="NAME", help="identifies the workspace, server or app in every import")
+    add("--exported-at", type=moment, metavar="TIME", help="when the last export was made; imports refuse an older one")
     add("--download", action="store_true", help="download the files that are not on disk; repeat it to resume")
     add("--download-host", action="append", type=host, metavar="HOST", help="replaces the service's own hosts")
     if has_lists:
@@ -386,6 +390,7 @@ def run(parser: argparse.ArgumentParser, convert: Callable[[argparse.Namespace, 
             history = History(args.out, database)
             history.downloader = downloader(args) if args.download else None
             convert(args, history)
+            history.exported_ms = args.exported_at or history.exported_ms
             history.finish()
     except KeyboardInterrupt:
         parser.exit(130, "interrupted; finished downloads are kept\n")

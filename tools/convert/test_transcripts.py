@@ -32,6 +32,12 @@ class Transcripts(unittest.TestCase):
         found = self.convert("discord", DISCORD / "export", "--admit-authors", "--public=general", "--public=secret")
         self.assertEqual(found, (DISCORD / "golden.jsonl").read_text("utf-8"))
 
+    def test_the_time_of_the_export_comes_from_the_input_or_a_flag(self) -> None:
+        export, path = json.loads((DISCORD / "export/direct.json").read_bytes()), self.dir / "direct.json"
+        path.write_text(json.dumps({"exportedAt": "2025-06-15T15:06:40Z", **export}))
+        for flags, due in (([], 1_750_000_000_000), (["--exported-at=2023-11-14T22:13:20Z"], 1_700_000_000_000)):
+            self.assertEqual(json.loads(self.convert("discord", path, *flags).splitlines()[0])["exported_ms"], due)
+
     def test_a_direct_chat_follows_edited_names(self) -> None:
         self.convert("discord", DISCORD / "export/direct.json")
         names = self.dir / "out/names.json"

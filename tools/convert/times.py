@@ -49,6 +49,14 @@ def epoch_ms(value: Any, zone: str | None = None) -> int:
     return int(time.timestamp()) * 1000 + int(f"{match[7] or ''}000"[:3])
 
 
+def moment(text: str) -> int:
+    """The value of `--exported-at`."""
+    try:
+        return epoch_ms(text)
+    except Unreadable as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
 def span(text: str) -> Span:
     """The value of `--covers`."""
     start, dots, end = text.partition("..")

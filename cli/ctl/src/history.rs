@@ -4,6 +4,7 @@
 //! appends the new messages and updates the stored ones. All state between runs is in the cluster: each channel's history says where to
 //! continue, and the [import records](records) what earlier runs have done.
 
+mod age;
 mod batch;
 mod check;
 mod differences;
@@ -90,6 +91,9 @@ pub struct ImportArgs {
     /// Apply every line again, which readmits kicked users and undoes other changes made in throng
     #[arg(long)]
     reapply: bool,
+    /// Import an export that is older than the last imported one, which undoes the source's changes between them
+    #[arg(long)]
+    allow_older: bool,
     /// Where to write refused lines; the default for history.jsonl is history.refused.jsonl
     #[arg(long, value_name = "FILE")]
     refused: Option<PathBuf>,
@@ -140,7 +144,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         &path,
         &Renames::new(args.user_map.as_deref(), args.user_prefix.as_deref())?,
     )?;
-    let source = stage.source()?;
+    let (source, stated_ms) = stage.source()?;
     let erased_users = match client {
         Some(client) => erased::remove(&stage, client).await?,
         None => ErasedUsers::new(),
@@ -165,7 +169,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         differences: &differences,
         args,
     };
-    Box::pin(compare_structure(&plan, &source, &erased_users)).await?;
+    Box::pin(compare_structure(&plan, &source, stated_ms, &erased_users)).await?;
     let import = Import::new(&plan, &files)?;
     import.inspect().await?;
     if let Some(client) = import.writer() {
@@ -230,11 +234,23 @@ fn adapt_to_cluster(stage: &Stage, records: &Records<'_>, files: &mut Files) -> 
     Ok(())
 }
 
-async fn compare_structure(plan: &Reconciler<'_>, source: &str, erased: &ErasedUsers) -> Result<(), Failure> {
+async fn compare_structure(
+    plan: &Reconciler<'_>,
+    source: &str,
+    stated_ms: Option<u64>,
+    erased: &ErasedUsers,
+) -> Result<(), Failure> {
+    let exported_ms = plan.export_time(source, stated_ms)?;
+    if let Some(ms) = exported_ms {
+        plan.check_age(ms).await?;
+    }
     plan.survey.load_users().await?;
     plan.check_names(source, erased).await?;
     plan.run().await?;
     plan.plan_removals().await?;
+    if let Some(ms) = exported_ms {
+        plan.plan_age(ms)?;
+    }
     if plan.args.dry_run {
         let channels_max = plan
             .records

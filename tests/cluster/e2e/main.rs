@@ -32,6 +32,7 @@ mod import_faults;
 mod inbox;
 mod invitations;
 mod large_groups;
+mod later_imports;
 mod leaders;
 mod limits;
 mod listing;

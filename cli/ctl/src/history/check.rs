@@ -18,6 +18,9 @@ use super::batch::RESERVE_BYTES;
 use super::format::{self, Complete, Hole, Line, Message, Source};
 use super::settings;
 
+/// How far the clock of the exporting machine may be ahead, as with a wrong time zone.
+const CLOCK_ERROR_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
+
 /// A valid line in its canonical form: with `at_ms`, and with the users of a direct chat sorted.
 #[derive(Debug)]
 pub enum Valid {
@@ -66,10 +69,7 @@ pub fn canonicalize(mut line: Line) -> Result<Valid, String> {
             MEMBER_ROLES_MAX as u64,
             "the number of roles",
         )?,
-        Line::Source(Source { source, .. }) => {
-            ensure(!source.is_empty(), "`source` is empty")?;
-            at_most(source.len() as u64, ID_BYTES_MAX as u64, "the length of `source`")?;
-        }
+        Line::Source(source) => check_source(source)?,
         Line::Complete(complete) => check_complete(complete)?,
         Line::Settings(line) => {
             settings::check(line)?;
@@ -92,6 +92,20 @@ pub fn canonicalize(mut line: Line) -> Result<Valid, String> {
         Line::UserGroup(_) | Line::Access(_) | Line::Message(_) => {}
     }
     Ok(Valid::Structure(format::compact(&line)))
+}
+
+fn check_source(line: &Source) -> Result<(), String> {
+    ensure(
+        line.exported_ms
+            .is_none_or(|ms| (TIME_MS_MIN..=datetime::now_ms() + CLOCK_ERROR_MS_MAX).contains(&ms)),
+        "`exported_ms` looks like seconds, or is in the future; give Unix milliseconds",
+    )?;
+    ensure(!line.source.is_empty(), "`source` is empty")?;
+    at_most(
+        line.source.len() as u64,
+        ID_BYTES_MAX as u64,
+        "the length of `source`",
+    )
 }
 
 fn check_complete(line: &mut Complete) -> Result<(), String> {

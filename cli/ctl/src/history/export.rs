@@ -127,7 +127,8 @@ async fn export(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure>
     if let Some(user) = &args.user {
         Box::pin(export.user(user.as_str())).await?;
     } else {
-        export.write_exact(&super::records::own_source(client))?;
+        let time = json!({ "exported_ms": datetime::now_ms() });
+        export.write_exact(&merge(super::records::own_source(client), &time))?;
         if args.all {
             export.app_settings().await?;
             export.select_app().await?;

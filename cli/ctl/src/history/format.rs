@@ -70,7 +70,7 @@ macro_rules! objects {
 }
 
 objects! {
-    Source { source: String, id: Option<String> }
+    Source { source: String, id: Option<String>, exported_ms: Option<u64> }
     User { user: UserId, id: Option<String>, display_name: Option<String>, avatar_url: Option<String>, data: Option<String> }
     Group {
         group: GroupId, creator: Option<UserId>, members_max: Option<u64>, title: Option<String>,

@@ -41,6 +41,7 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 
 /// - `excluded` has the groups (with an empty `name`) and channels whose own line was refused: what the cluster
 ///   has under that name may be open to other people.
+/// - `groups` has those that any line names, and the empty name if the file has a direct chat.
 /// - In `channels`, a direct chat has its two users as `grp` and `name`. `waits` is 0 if the channel is ready for
 ///   its next batch, or the line of the message that it waits for. `lacks` is a line that has lost a file.
 /// - `messages` holds those that are not given up. A pending one has `json`, and a stored one `place` and `root` instead.
@@ -56,6 +57,7 @@ const SCHEMA: &str = "
     CREATE INDEX structure_by_type ON structure (type, line);
     CREATE TABLE refused (line INTEGER PRIMARY KEY);
     CREATE TABLE losses (list PRIMARY KEY, line) WITHOUT ROWID;
+    CREATE TABLE groups (name PRIMARY KEY) WITHOUT ROWID;
     CREATE TABLE users (name PRIMARY KEY, id, number, json) WITHOUT ROWID;
     CREATE TABLE listed (list, name, PRIMARY KEY (list, name)) WITHOUT ROWID;
     CREATE TABLE unlisted_creators (list PRIMARY KEY, name) WITHOUT ROWID;
@@ -101,6 +103,8 @@ pub struct Stage {
     pub refused: Cell<u64>,
     /// The first `user` line whose name an earlier one gives to another id.
     pub namesake: Cell<Option<u64>>,
+    /// The last time at which a message of the file was sent, edited or pinned; 0 if it has none.
+    pub latest_ms: Cell<u64>,
     pub refused_path: PathBuf,
     /// Created with the first refused line.
     refused_file: RefCell<Option<fs::File>>,
@@ -222,6 +226,7 @@ impl Stage {
             db,
             refused: Cell::new(0),
             namesake: Cell::new(None),
+            latest_ms: Cell::new(0),
             refused_path,
             refused_file: RefCell::new(None),
         })
@@ -334,23 +339,33 @@ impl Stage {
         })
     }
 
-    /// The file's source; empty if it names none.
-    pub fn source(&self) -> Result<String, Failure> {
-        let sql = "SELECT json, min(line) FROM structure WHERE type = 'source' GROUP BY 1 ORDER BY 2 LIMIT 2";
-        let mut sources = self.rows::<(String, u64)>(sql, [])?.into_iter();
-        match (sources.next(), sources.next()) {
-            (_, Some((_, line))) => {
+    /// The file's source, which is empty if it names none, and the time of its export if it states one.
+    pub fn source(&self) -> Result<(String, Option<u64>), Failure> {
+        let (mut source, mut exported_ms) = (None, None);
+        each_line!(self, "source", |number, line| {
+            if *source.get_or_insert_with(|| source_name(line)) != source_name(line) {
                 let next = "import the files of different sources one by one";
-                Err(Failure::usage(
+                return Err(Failure::usage(
                     "the file has a second source",
-                    format!("line {line}"),
+                    format!("line {number}"),
                     next,
-                ))
+                ));
             }
-            (first, None) => Ok(first
-                .map(|(json, _)| source_name(&value(&json)))
-                .unwrap_or_default()),
-        }
+            exported_ms = exported_ms.max(line["exported_ms"].as_u64());
+        });
+        Ok((source.unwrap_or_default(), exported_ms))
+    }
+
+    /// The next of the file's groups in the order of their names.
+    pub fn next_group(&self, after: Option<&str>) -> Result<Option<String>, Failure> {
+        let row = match after {
+            Some(name) => self.row::<(String,)>(
+                "SELECT name FROM groups WHERE name > ? ORDER BY name LIMIT 1",
+                [name],
+            )?,
+            None => self.row("SELECT name FROM groups ORDER BY name LIMIT 1", [])?,
+        };
+        Ok(row.map(|row| row.0))
     }
 
     /// Notes that a list lacks the item of a line.
@@ -390,6 +405,9 @@ impl Stage {
             }
             self.run("UPDATE users SET id = ?2 WHERE name = ?1", user)?;
         }
+        if let Some(group) = json["group"].as_str() {
+            self.run("INSERT OR IGNORE INTO groups VALUES (?)", [group])?;
+        }
         let sql = "INSERT INTO structure VALUES (?, ?, ?)";
         self.run(sql, (line, kind, json.to_string())).map(drop)
     }
@@ -400,6 +418,9 @@ impl Stage {
             self.channel(false, group, quoted.as_str(), QUOTED)?;
         }
         let channel = self.channel(message.direct.is_some(), group, name, HAS_MESSAGES)?;
+        let latest_ms = message.at_ms.max(message.edited_ms).max(message.pinned_ms);
+        self.latest_ms
+            .set(self.latest_ms.get().max(latest_ms.unwrap_or(0)));
         let hash = hash(&message.id);
         let row = (line, channel, hash, message.at_ms, json);
         if self.run(
@@ -426,7 +447,13 @@ impl Stage {
         let upsert = "INSERT INTO channels (direct, grp, name, flags, log) VALUES (?1, ?2, ?3, ?4, '{}')
             ON CONFLICT DO UPDATE SET flags = flags | ?4";
         match self.number(find, key)? {
-            0 => self.run(upsert, key).and_then(|_| self.number(find, key)),
+            0 => {
+                self.run(
+                    "INSERT OR IGNORE INTO groups VALUES (?)",
+                    [if direct { "" } else { group }],
+                )?;
+                self.run(upsert, key).and_then(|_| self.number(find, key))
+            }
             id => Ok(id),
         }
     }

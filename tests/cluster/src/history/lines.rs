@@ -117,7 +117,7 @@ impl Lines {
         for line in parsed() {
             let mut line = line?;
             if line["type"] == "source" {
-                line["id"] = Value::Null;
+                (line["id"], line["exported_ms"]) = (Value::Null, Value::Null);
             }
             prune(&mut line);
             if line["type"] != "message" {

@@ -138,7 +138,7 @@ impl Source {
     }
 
     fn export(&self, source: &str, group: &str) -> String {
-        let mut text = json!({ "type": "source", "source": source }).to_string();
+        let mut text = json!({ "type": "source", "source": source, "exported_ms": self.now_ms }).to_string();
         let mut write = |kind: &str, mut line: Value| {
             (line["type"], line["group"]) = (kind.into(), json!((kind != "user").then_some(group)));
             text += &format!("\n{line}");
@@ -301,7 +301,7 @@ impl Migration<'_> {
                     .filter(|_| line["thread"].is_string())
             );
             line["id"] = Value::Null;
-            let is_visible = line["hole"].is_null() && line["type"] != "complete";
+            let is_visible = line["hole"].is_null() && line["type"] != "complete" && line["type"] != "source";
             view.extend(is_visible.then(|| line.to_string()));
         }
         Ok(view)
