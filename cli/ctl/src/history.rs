@@ -46,6 +46,7 @@ use self::records::{Phase, Records};
 use self::removals::Turn;
 use self::renames::Renames;
 use self::stage::Stage;
+use self::structure::Step;
 use self::survey::Survey;
 use crate::bulk::client::Client;
 use crate::bulk::progress::Progress;
@@ -175,7 +176,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
     if let Some(client) = import.writer() {
         records.write(client, Phase::Before).await?;
         removals::apply(&stage, client, Turn::Rights).await?;
-        create_structure(&stage, client).await?;
+        create_structure(&stage, &records, client).await?;
         removals::apply(&stage, client, Turn::Channels).await?;
         records.write(client, Phase::After).await?;
     }
@@ -282,13 +283,19 @@ fn list_omissions(stage: &Stage) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn create_structure(stage: &Stage, client: &Client<'_>) -> Result<(), Failure> {
+async fn create_structure(stage: &Stage, records: &Records<'_>, client: &Client<'_>) -> Result<(), Failure> {
     let mut progress = Progress::start();
     for (kind, step) in structure::STEPS {
         let mut page = stage.structure(kind, 0)?;
         while let Some(&(last, _)) = page.last() {
+            if step == Step::Members {
+                records.write_page(client, Phase::Before, &page).await?;
+            }
             for (line, reason) in structure::apply(client, step, &page).await? {
-                stage.refuse_structure(line, &reason, step != structure::Step::DefaultChannels)?;
+                stage.refuse_structure(line, &reason, step != Step::DefaultChannels)?;
+            }
+            if matches!(step, Step::Bans | Step::Members | Step::UserGroups | Step::Access) {
+                records.write_page(client, Phase::After, &page).await?;
             }
             progress.report(format_args!("{kind} lines applied up to line {last}"));
             page = stage.structure(kind, last)?;

@@ -1,8 +1,11 @@
 //! What a later `throng ctl history import` must not undo, also if the run before it was killed.
 
 use serde_json::{Value, json};
+use throng_cluster::ctl::Ctl;
+use throng_cluster::history::kill;
 
 use crate::support::{Cluster, Finished, TempCluster};
+use crate::throng;
 
 /// 2023-11-14 22:13:20 UTC.
 const START_MS: u64 = 1_700_000_000_000;
@@ -42,6 +45,17 @@ impl<'a> Migration<'a> {
     fn import(&self, file: &str, flags: &[&str]) -> Finished {
         self.cluster
             .ctl_with("history import --merge --json", &[&[file], flags].concat())
+    }
+
+    /// Returns `false` if the import ends first.
+    async fn kill_when(&self, file: &str, mut is_due: impl FnMut() -> bool) -> bool {
+        let (ctl, args) = (
+            Ctl::new(&throng(), &self.cluster.dir),
+            ["history", "import", "--merge", file],
+        );
+        kill::when(&ctl, &args, async || Ok(is_due()))
+            .await
+            .expect("it runs")
     }
 
     /// The response to a route of the group, also if it is an error.
@@ -87,4 +101,55 @@ fn an_export_that_is_older_than_the_imported_one_is_refused() {
         migration.import(&older, &["--allow-older"]).ok();
         assert_eq!(migration.members(), ["ann", "zoe"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_kick_after_a_run_that_was_killed_at_any_response_is_not_undone() {
+    let (cluster, mut outcomes) = (TempCluster::up(1), Vec::new());
+    for responses in 1.. {
+        let migration = Migration::new(&cluster, &format!("g{responses}"));
+        let (file, mut left) = (migration.write(None, &["ann", "zoe"], &[]), responses);
+        let is_due = || {
+            left -= 1;
+            left == 0
+        };
+        if !migration.kill_when(&file, is_due).await {
+            break;
+        }
+        let kicked = migration.members();
+        for user in &kicked {
+            cluster.api(
+                "DELETE",
+                &format!("groups/g{responses}/members/{user}"),
+                json!({}),
+            );
+        }
+        migration.import(&file, &[]).ok();
+        let mut due = vec!["ann", "zoe"];
+        due.retain(|user| kicked.iter().all(|other| other != user));
+        assert_eq!(migration.members(), due, "killed at response {responses}");
+        outcomes.push(kicked.len());
+    }
+    outcomes.sort_unstable();
+    outcomes.dedup();
+    assert_eq!(outcomes, [0, 1, 2]);
+
+    // An import's own removal is no such kick.
+    let migration = Migration::new(&cluster, "returning");
+    migration
+        .import(&migration.write(None, &["ann", "zoe"], &[]), &[])
+        .ok();
+    migration.import(&migration.write(None, &["ann"], &[]), &[]).ok();
+    let file = migration.write(None, &["ann", "zoe"], &[]);
+    let attempts = || {
+        cluster
+            .get("import/records")
+            .to_string()
+            .matches(r#""value":"aop"#)
+            .count()
+    };
+    let before = attempts();
+    assert!(migration.kill_when(&file, || attempts() > before).await);
+    migration.import(&file, &[]).ok();
+    assert_eq!(migration.members(), ["ann", "zoe"]);
 }

@@ -1,6 +1,7 @@
 //! Reduces the structure lines to the changes that a run makes, by a three-way merge of the file, the
 //! [import records](super::records) and the cluster. It changes nothing in the cluster.
 
+use hyper::Method;
 use serde_json::{Value, json};
 use throng_admin::datetime;
 use throng_output::failure::Failure;
@@ -13,6 +14,7 @@ use super::records::{Key, Record, Records, UNKNOWN, USER_KEY, digest, own_source
 use super::stage::{self, Stage, each_line};
 use super::structure::{self, STEPS, Step, items, text};
 use super::survey::{Kind, List, Survey};
+use crate::bulk::client::escape;
 
 /// The fields of each type of line that are merged one by one. Their order is that of a record's digests.
 const USER_FIELDS: [&str; 4] = ["id", "display_name", "avatar_url", "data"];
@@ -43,6 +45,8 @@ struct Item<'a> {
     fields: &'a [&'static str],
     /// Whether the cluster has it.
     exists: bool,
+    /// The version of its group; 0 if the cluster has none.
+    version: u64,
     /// Whether an absent field is empty, and not merely unknown.
     is_complete: bool,
 }
@@ -320,13 +324,11 @@ impl Reconciler<'_> {
             self.differences.add("kept_out", text);
             return Ok(None);
         }
+        let mut version = 0;
         if stored.is_none()
-            && self
-                .survey
-                .find(&List::of(Kind::Group, line), "")
-                .await?
-                .is_some()
+            && let Some(group) = self.survey.find(&List::of(Kind::Group, line), "").await?
         {
+            version = group["version"].as_u64().unwrap_or(0);
             self.differences.add("added", format_args!("{name} to {list}"));
         }
         let merged = self.merge(&Item {
@@ -335,6 +337,7 @@ impl Reconciler<'_> {
             line,
             fields,
             exists: stored.is_some(),
+            version,
             is_complete: matches!(list.kind, Kind::Roles | Kind::Bans) || self.is_complete(list)?,
         })?;
         Ok(Some((stored, merged)))
@@ -356,9 +359,32 @@ impl Reconciler<'_> {
         // The entries of lists end with a membership.
         let members = List::of(Kind::Members, line);
         match self.records.get((&members.key, user))? {
-            Some(member) if self.survey.find(&members, user).await?.is_none() => Ok(!member.is_pending),
+            Some(member) if self.survey.find(&members, user).await?.is_none() => {
+                Ok(!member.is_pending || self.was_kicked(&members, user, member).await?)
+            }
             _ => Ok(record.is_some()),
         }
+    }
+
+    /// Whether a member whom an interrupted run was adding has been kicked since. If so, it plans to settle the record.
+    async fn was_kicked(&self, members: &List<'_>, user: &str, record: Record) -> Result<bool, Failure> {
+        let Some(client) = self.survey.client.filter(|_| record.is_attempted) else {
+            return Ok(false);
+        };
+        // This changes nothing: the user had no membership at that version. The retry of a kick succeeds if a later one was kicked.
+        let path = format!("{}/{}?since={}", members.path(), escape(user), record.version);
+        match client.call_path::<Value>(Method::DELETE, &path, "").await? {
+            Err(refusal) if ["not_member", "group_unknown"].contains(&refusal.name()) => return Ok(false),
+            response => response?,
+        };
+        let settled = Record {
+            is_own: record.is_own,
+            fields: record.fields,
+            ..Record::default()
+        };
+        self.records
+            .plan((&members.key, user), 0, &settled, Some(&settled))?;
+        Ok(true)
     }
 
     pub fn is_complete(&self, list: &List<'_>) -> Result<bool, Failure> {
@@ -378,6 +404,8 @@ impl Reconciler<'_> {
         };
         let mut before = Record {
             is_pending: !item.exists,
+            is_attempted: !item.exists && stored.as_ref().is_some_and(|stored| stored.is_attempted),
+            version: item.version,
             ..after.clone()
         };
         let mut changed = Vec::new();
@@ -413,6 +441,7 @@ impl Reconciler<'_> {
             line: &line,
             fields: &USER_FIELDS,
             exists: stored.is_some(),
+            version: 0,
             is_complete: self
                 .stage
                 .number("SELECT 1 FROM complete WHERE list = ?", [USER_KEY])?
@@ -435,7 +464,7 @@ impl Reconciler<'_> {
     }
 
     async fn group(&self, number: u64, line: Value) -> Result<Value, Failure> {
-        let (list, members) = (List::of(Kind::Group, &line), List::of(Kind::Members, &line));
+        let list = List::of(Kind::Group, &line);
         let stored = self.survey.find(&list, "").await?;
         let exists = stored.is_some();
         self.stage
@@ -443,32 +472,22 @@ impl Reconciler<'_> {
         if !exists {
             self.records.forget(&(digest(list.group) + "/"))?;
         }
-        if let Some(creator) = line["creator"].as_str() {
-            self.stage.run(
-                "INSERT OR IGNORE INTO listed VALUES (?, ?)",
-                (&members.key, creator),
-            )?;
-            if !exists {
-                self.merge_item(&members, creator, (number, &line), &[]).await?;
-            }
-            if !exists || self.survey.find(&members, creator).await?.is_some() {
-                let sql = "REPLACE INTO unlisted_creators VALUES (?, ?)";
-                self.stage.run(sql, (&members.key, creator))?;
-            }
-        }
+        let is_creator_out = !self.admit_creator(number, &line, exists).await?;
         let merged = self.merge(&Item {
             key: (&list.key, ""),
             number,
             line: &line,
             fields: &GROUP_FIELDS,
             exists,
+            version: 0,
             is_complete: self.is_complete(&List::of(Kind::Channels, &line))?,
         })?;
         let mut todo = line.clone();
         for field in GROUP_FIELDS.into_iter().filter(|_| exists) {
             let is_text = ["title", "topic"].contains(&field);
             // Only the source that has created a group changes its cap or its creator.
-            let is_allowed = merged.is_own || !["members_max", "creator"].contains(&field);
+            let is_allowed = (merged.is_own || !["members_max", "creator"].contains(&field))
+                && !(field == "creator" && is_creator_out);
             if !merged.changed.contains(&field) || !is_allowed || (!is_text && line[field].is_null()) {
                 todo[field] = Value::Null;
                 continue;
@@ -483,6 +502,26 @@ impl Reconciler<'_> {
             stored.is_some_and(|stored| todo["creator"].is_string() && todo["creator"] != stored["creator"])
         );
         Ok(todo)
+    }
+
+    /// Counts the creator of a `group` line as a member. Returns `false` if that user was removed in throng, and stays out.
+    async fn admit_creator(&self, number: u64, line: &Value, group_exists: bool) -> Result<bool, Failure> {
+        let Some(creator) = line["creator"].as_str() else {
+            return Ok(true);
+        };
+        let members = List::of(Kind::Members, line);
+        let row = (&members.key, creator);
+        self.stage
+            .run("INSERT OR IGNORE INTO listed VALUES (?, ?)", row)?;
+        if !group_exists {
+            self.merge_item(&members, creator, (number, line), &[]).await?;
+            self.records.plan_attempt((&members.key, creator))?;
+        } else if self.survey.find(&members, creator).await?.is_none() {
+            return Ok(!self.stays_out(&members, creator, line).await?);
+        }
+        self.stage
+            .run("REPLACE INTO unlisted_creators VALUES (?, ?)", row)?;
+        Ok(true)
     }
 
     async fn channel(&self, number: u64, line: Value) -> Result<Option<Value>, Failure> {

@@ -42,6 +42,10 @@ pub struct Record {
     pub is_own: bool,
     /// Whether a run was about to create or remove it. Otherwise its absence means that it was removed in the cluster.
     pub is_pending: bool,
+    /// Whether the run had got as far as adding this pending member.
+    pub is_attempted: bool,
+    /// The version of the group that had lacked a pending item. A kick after it has ended what the run added.
+    pub version: u64,
     /// The digests of the fields, as the file last had them.
     pub fields: Vec<String>,
 }
@@ -52,14 +56,26 @@ impl Record {
         Self {
             is_own: flags.contains('o'),
             is_pending: flags.contains('p'),
+            is_attempted: flags.contains('a'),
+            version: flags.trim_start_matches(char::is_alphabetic).parse().unwrap_or(0),
             fields: fields.split(',').map(str::to_owned).collect(),
         }
     }
 
     fn encode(&self) -> String {
         let flag = |is_set, flag| if is_set { flag } else { "" };
-        let flags = [flag(self.is_own, "o"), flag(self.is_pending, "p")].concat();
-        format!("{flags}:{}", self.fields.join(",").trim_end_matches(','))
+        let flags = [
+            flag(self.is_attempted, "a"),
+            flag(self.is_own, "o"),
+            flag(self.is_pending, "p"),
+        ]
+        .concat();
+        let version = if self.version > 0 {
+            self.version.to_string()
+        } else {
+            String::new()
+        };
+        format!("{flags}{version}:{}", self.fields.join(",").trim_end_matches(','))
     }
 
     pub fn field(&self, index: usize) -> &str {
@@ -69,6 +85,9 @@ impl Record {
 
 /// The key of a record below its source, and its user's name, which is empty for none.
 pub type Key<'a> = (&'a str, &'a str);
+
+/// A staged write: its row, and the key, the user's name, the user's number and the value of its record.
+type Write = (u64, String, String, u64, String);
 
 /// The two writes of a record.
 #[derive(Debug, Clone, Copy)]
@@ -172,26 +191,60 @@ impl<'a> Records<'a> {
         for sql in queries {
             let mut last = 0_u64;
             loop {
-                let mut page = Vec::new();
-                for row in self
-                    .stage
-                    .rows::<(u64, String, String, u64, String)>(sql, (last, RECORDS_MAX))?
-                {
-                    let (id, key, user, number, value) = row;
-                    let (key, user) = (
-                        format!("{}{key}", self.prefix),
-                        Some(user).filter(|user| !user.is_empty()),
-                    );
-                    page.push(json!({ "key": key, "user": user, "user_number": number, "value": value }));
-                    last = id;
-                }
-                if page.is_empty() {
-                    break;
-                }
-                self.send(client, &page).await?;
+                let rows = self.stage.rows::<Write>(sql, (last, RECORDS_MAX))?;
+                let Some(row) = rows.last() else { break };
+                last = row.0;
+                self.send_rows(client, &rows).await?;
             }
         }
         Ok(())
+    }
+
+    /// Writes the records of a page of lines around its application: before it the attempts to add members, and after it the results.
+    /// A killed run then leaves at most one page in doubt.
+    pub async fn write_page(
+        &self,
+        client: &Client<'_>,
+        phase: Phase,
+        page: &[(u64, Value)],
+    ) -> Result<(), Failure> {
+        let sql = match phase {
+            Phase::Before => {
+                "UPDATE writes SET before = 'a' || before WHERE line = ? AND before GLOB 'op*'
+                RETURNING rowid, key, user, 0, before"
+            }
+            Phase::After => {
+                "UPDATE writes SET before = after WHERE line = ? AND after != before AND line NOT IN refused
+                RETURNING rowid, key, user, 0, before"
+            }
+        };
+        let mut rows = Vec::new();
+        for (line, _) in page {
+            rows.extend(self.stage.rows::<Write>(sql, [line])?);
+            while rows.len() >= RECORDS_MAX {
+                let rest = rows.split_off(RECORDS_MAX);
+                self.send_rows(client, &std::mem::replace(&mut rows, rest))
+                    .await?;
+            }
+        }
+        self.send_rows(client, &rows).await
+    }
+
+    /// Plans the record of a member who is added outside a page of members as an attempt.
+    pub fn plan_attempt(&self, key: Key<'_>) -> Result<(), Failure> {
+        let sql = "UPDATE writes SET before = 'a' || before WHERE key = ? AND user = ? AND before GLOB 'op*'";
+        self.stage.run(sql, key).map(drop)
+    }
+
+    async fn send_rows(&self, client: &Client<'_>, rows: &[Write]) -> Result<(), Failure> {
+        let records = rows.iter().map(|(_, key, user, number, value)| {
+            let (key, user) = (
+                format!("{}{key}", self.prefix),
+                Some(user).filter(|user| !user.is_empty()),
+            );
+            json!({ "key": key, "user": user, "user_number": number, "value": value })
+        });
+        self.send(client, &Vec::from_iter(records)).await
     }
 
     /// Notes that a run is about to append messages up to a time, from a seq of the channel with this number on.
@@ -232,7 +285,7 @@ impl<'a> Records<'a> {
     }
 
     async fn send(&self, client: &Client<'_>, records: &[Value]) -> Result<(), Failure> {
-        if self.limits.is_some() {
+        if self.limits.is_some() && !records.is_empty() {
             let body = json!({ "records": records }).to_string();
             client.call_path::<Value>(Method::PATCH, ROUTE, body).await??;
         }

@@ -83,9 +83,12 @@ impl Reconciler<'_> {
             }
             self.differences
                 .add("removed", format_args!("{name} from {list}"));
-            let is_pending = true;
-            self.records
-                .plan((&key, user), 0, &Record { is_pending, ..record }, None)?;
+            let before = Record {
+                is_pending: true,
+                is_attempted: false,
+                ..record
+            };
+            self.records.plan((&key, user), 0, &before, None)?;
             self.stage.run(
                 "DELETE FROM surveyed_items WHERE list = ? AND name = ?",
                 (&list.key, &name),

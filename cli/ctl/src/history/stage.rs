@@ -68,6 +68,7 @@ const SCHEMA: &str = "
     CREATE TABLE known_ids (id, number, PRIMARY KEY (id, number)) WITHOUT ROWID;
     CREATE TABLE obsolete (key, number);
     CREATE TABLE writes (key, user, line, before, after, UNIQUE (key, user));
+    CREATE INDEX writes_by_line ON writes (line);
     CREATE TABLE removals (turn, path, name, is_member);
     CREATE TABLE updates (channel, adds_pin, seq, place, difference, line, json, PRIMARY KEY (channel, adds_pin, seq));
     CREATE TABLE excluded (grp, name, line, PRIMARY KEY (grp, name)) WITHOUT ROWID;
