@@ -175,6 +175,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
     import.inspect().await?;
     if let Some(client) = import.writer() {
         records.write(client, Phase::Before).await?;
+        Box::pin(import.record_known_losses(client)).await?;
         removals::apply(&stage, client, Turn::Rights).await?;
         create_structure(&stage, &records, client).await?;
         removals::apply(&stage, client, Turn::Channels).await?;

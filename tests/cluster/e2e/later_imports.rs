@@ -153,3 +153,26 @@ async fn a_kick_after_a_run_that_was_killed_at_any_response_is_not_undone() {
     migration.import(&file, &[]).ok();
     assert_eq!(migration.members(), ["ann", "zoe"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_channel_in_which_a_killed_run_has_lost_something_stays_closed() {
+    let cluster = TempCluster::up(1);
+    for (group, field, value) in [
+        ("line", "txt", json!("typo")),
+        ("file", "files", json!([{"path": "gone"}])),
+    ] {
+        let migration = Migration::new(&cluster, group);
+        let mut lines = [1, 2, 3].map(|ms| message("ann", START_MS + ms));
+        lines[1][field] = value;
+        let file = migration.write(None, &["ann"], &lines);
+        let has_messages = || migration.get("channels/hall/messages")["head"].as_u64() > Some(0);
+        assert!(migration.kill_when(&file, has_messages).await);
+        let remainder = migration.write(None, &["ann"], &[message("ann", START_MS + 4)]);
+        migration
+            .import(&remainder, &["--finish"])
+            .prints(1, "an earlier run has lost");
+        assert_eq!(migration.get("channels/hall")["archived"], true);
+        migration.import(&remainder, &["--finish", "--accept-loss"]).ok();
+        assert_eq!(migration.get("channels/hall")["archived"], false);
+    }
+}

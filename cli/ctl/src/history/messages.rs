@@ -20,7 +20,7 @@ use super::reconcile::Reconciler;
 use super::records::Records;
 use super::stage::{self, DECLARED, Stage};
 use super::structure::{self, text};
-use crate::bulk::client::Client;
+use crate::bulk::client::{Client, Refusal};
 use crate::bulk::progress::Progress;
 
 const CHANNELS_IN_FLIGHT: usize = 8;
@@ -50,6 +50,11 @@ impl Channel {
     fn problem(&self, line: u64, reason: &str) -> Value {
         let (group, name) = self.names();
         json!({ "group": group, "channel": name, "line": line, "reason": reason })
+    }
+
+    /// Whether members can write in it already, so that a loss no longer keeps it closed.
+    fn is_open(&self) -> bool {
+        self.log.head > 0 && !self.log.is_archived && !self.log.was_archived
     }
 
     fn key(&self) -> String {
@@ -217,7 +222,8 @@ impl<'a> Import<'a> {
         if !std::mem::replace(&mut channel.log.is_archived, true) {
             structure::archive(client, &path, true).await??;
         }
-        if !std::mem::replace(&mut channel.log.is_claimed, true) && self.records.limits.is_some() {
+        let is_first = !std::mem::replace(&mut channel.log.is_claimed, true);
+        if is_first && self.records.limits.is_some() {
             if channel.log.number.is_empty() {
                 text(&client.get::<Value>(&path).await?["number"]).clone_into(&mut channel.log.number);
             }
@@ -228,7 +234,7 @@ impl<'a> Import<'a> {
                 .await?;
         }
         let mut body = format!(r#"{{"after":{head},"epoch":{},"messages":["#, channel.log.epoch);
-        let mut separator = "";
+        let (mut separator, mut drops_file) = ("", false);
         for message in &mut batch.messages {
             let mut attachments = Vec::new();
             for (item, file) in message.files.iter().enumerate() {
@@ -237,6 +243,7 @@ impl<'a> Import<'a> {
                     None => batch::omit(self.stage, message.line, "file", item)?,
                 }
             }
+            drops_file |= attachments.len() < message.files.len();
             if !attachments.is_empty() {
                 batch::add_field(
                     &mut message.json,
@@ -248,6 +255,9 @@ impl<'a> Import<'a> {
             body.push_str(&message.json);
         }
         body.push_str("]}");
+        if is_first || drops_file {
+            self.record_loss(client, channel, drops_file).await?;
+        }
         let Err(refusal) = client
             .call_path::<Value>(Method::POST, &format!("{path}/import"), body)
             .await?
@@ -259,18 +269,34 @@ impl<'a> Import<'a> {
             self.catch_up(client, channel, None, &self.imported).await?;
         }
         if channel.log.head == head {
-            let (index, field) = batch::field_at_fault(&refusal).unwrap_or_default();
-            let line = batch.messages.get(index).map_or(0, |message| message.line);
-            // Retention may have removed the original, and history does not show that a hole is a reply.
-            match Some(field).filter(|name| matches!(*name, "thread" | "quote")) {
-                Some(key) => {
-                    self.stage.remove_field(line, key)?;
-                    batch::omit(self.stage, line, key, 0)?;
-                }
-                None => self.stop(channel, line, &refusal.failure.what)?,
-            }
+            self.handle_refusal(client, channel, batch, &refusal).await?;
         }
         Ok(false)
+    }
+
+    /// Drops the reference that the cluster has refused, or else stops the channel.
+    async fn handle_refusal(
+        &self,
+        client: &Client<'_>,
+        channel: &Channel,
+        batch: &Batch,
+        refusal: &Refusal,
+    ) -> Result<(), Failure> {
+        let (index, field) = batch::field_at_fault(refusal).unwrap_or_default();
+        let line = batch.messages.get(index).map_or(0, |message| message.line);
+        // Retention may have removed the original, and history does not show that a hole is a reply.
+        match Some(field).filter(|name| matches!(*name, "thread" | "quote")) {
+            Some(key) => {
+                self.stage.remove_field(line, key)?;
+                batch::omit(self.stage, line, key, 0)?;
+            }
+            None => {
+                self.stage.add_loss(&channel.key(), line)?;
+                self.record_loss(client, channel, false).await?;
+                self.stop(channel, line, &refusal.failure.what)?;
+            }
+        }
+        Ok(())
     }
 
     /// Notes that the pending message of a line is the last one in its channel's log.

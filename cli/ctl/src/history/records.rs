@@ -269,7 +269,7 @@ impl<'a> Records<'a> {
 
     /// The time of the first message of a file with which the channel of this number was left incomplete.
     pub fn loss(&self, channel: &str) -> Result<Option<u64>, Failure> {
-        let sql = "SELECT CAST(value AS INTEGER) FROM records WHERE key = 'losses/' || ? AND number = 0";
+        let sql = "SELECT CAST(value AS INTEGER) FROM records WHERE key = 'losses/' || ? AND number = 0 AND value != ''";
         Ok(self.stage.row::<(u64,)>(sql, [channel])?.map(|row| row.0))
     }
 
@@ -281,7 +281,10 @@ impl<'a> Records<'a> {
     ) -> Result<(), Failure> {
         let key = format!("{}losses/{channel}", self.prefix);
         let value = from_ms.map(|ms| ms.to_string()).unwrap_or_default();
-        self.send(client, &[json!({ "key": key, "value": value })]).await
+        self.send(client, &[json!({ "key": key, "value": value })])
+            .await?;
+        let sql = "REPLACE INTO records VALUES ('losses/' || ?, 0, ?)";
+        self.stage.run(sql, (channel, value)).map(drop)
     }
 
     async fn send(&self, client: &Client<'_>, records: &[Value]) -> Result<(), Failure> {

@@ -4,6 +4,7 @@ use serde_json::Value;
 use throng_output::failure::Failure;
 
 use super::{Channel, Import};
+use crate::bulk::client::Client;
 use crate::history::settings;
 use crate::history::stage::{self, DECLARED, HAS_MESSAGES, STAYS_ARCHIVED, each_line};
 use crate::history::structure::{self, items, text};
@@ -13,12 +14,69 @@ impl Import<'_> {
     /// Updates the stored messages, and finds the channels that lack something. Those stay closed unless the loss is accepted.
     pub async fn update_all(&self) -> Result<(), Failure> {
         self.each_channel(|channel| self.update(channel)).await?;
+        self.find_lacking_files()?;
+        self.each_channel(|channel| self.close_if_incomplete(channel))
+            .await
+    }
+
+    /// Records the losses of existing channels that are known before the first change.
+    pub async fn record_known_losses(&self, client: &Client<'_>) -> Result<(), Failure> {
+        self.find_lacking_files()?;
+        let record = |channel: Channel| async move {
+            if channel.flags & (DECLARED | HAS_MESSAGES) == 0 || self.excluded(&channel)?.is_some() {
+                return Ok(());
+            }
+            self.record_loss(client, &channel, false).await
+        };
+        self.each_channel(record).await
+    }
+
+    /// Records that a channel lacks something, if it does. This precedes its messages, because a run may be killed, and the next file may
+    /// begin after the gap.
+    pub(super) async fn record_loss(
+        &self,
+        client: &Client<'_>,
+        channel: &Channel,
+        drops_file: bool,
+    ) -> Result<(), Failure> {
+        let is_incomplete = drops_file
+            || self.line_lacking_file(channel)? > 0
+            || self.stage.first_loss(&channel.key())?.is_some();
+        if !is_incomplete || self.accepts_loss || channel.is_open() || channel.log.number.is_empty() {
+            return Ok(());
+        }
+        let first_ms = self.first_ms(channel)?;
+        if self
+            .records
+            .loss(&channel.log.number)?
+            .is_none_or(|ms| first_ms < ms)
+        {
+            self.records
+                .set_loss(client, &channel.log.number, Some(first_ms))
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn find_lacking_files(&self) -> Result<(), Failure> {
         let sql = "UPDATE channels SET lacks = (SELECT min(line) FROM dropped JOIN messages USING (line)
             WHERE kind = 'file' AND channel = channels.id) WHERE id IN (SELECT channel FROM dropped JOIN messages USING (line)
             WHERE kind = 'file')";
-        self.stage.run(sql, [])?;
-        self.each_channel(|channel| self.close_if_incomplete(channel))
-            .await
+        self.stage.run(sql, []).map(drop)
+    }
+
+    /// 0 if [`Self::find_lacking_files`] has found none.
+    fn line_lacking_file(&self, channel: &Channel) -> Result<u64, Failure> {
+        self.stage.number(
+            "SELECT lacks FROM channels WHERE id = ? AND lacks NOT NULL",
+            [channel.id],
+        )
+    }
+
+    /// The time of the file's first message in a channel.
+    fn first_ms(&self, channel: &Channel) -> Result<u64, Failure> {
+        let sql = "SELECT coalesce(min(at_ms), ?2) FROM messages WHERE channel = ?1";
+        self.stage.number(sql, (channel.id, i64::MAX))
     }
 
     async fn update(&self, channel: Channel) -> Result<(), Failure> {
@@ -57,16 +115,11 @@ impl Import<'_> {
         if channel.flags & (DECLARED | HAS_MESSAGES) == 0 || self.excluded(&channel)?.is_some() {
             return Ok(());
         }
-        let sql = "SELECT lacks FROM channels WHERE id = ? AND lacks NOT NULL";
-        let lacks = self.stage.number(sql, [channel.id])?;
-        let first_ms = self.stage.number(
-            "SELECT coalesce(min(at_ms), ?2) FROM messages WHERE channel = ?1",
-            (channel.id, i64::MAX),
-        )?;
-        let is_open = channel.log.head > 0 && !channel.log.is_archived && !channel.log.was_archived;
+        let lacks = self.line_lacking_file(&channel)?;
+        let first_ms = self.first_ms(&channel)?;
         let earlier = self.records.loss(&channel.log.number)?;
         let loss = match self.stage.first_loss(&channel.key())? {
-            _ if self.accepts_loss || is_open => None,
+            _ if self.accepts_loss || channel.is_open() => None,
             Some(line) => Some((line, "the line is refused")),
             None if lacks > 0 => Some((lacks, "a file of the message is missing or refused")),
             None if earlier.is_some_and(|ms| ms < first_ms) => Some((
