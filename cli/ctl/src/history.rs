@@ -5,6 +5,7 @@
 //! continue, and the [import records](records) what earlier runs have done.
 
 mod age;
+mod bans;
 mod batch;
 mod check;
 mod differences;
@@ -37,6 +38,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::output;
 use throng_protocol::limits::PINS_MAX;
 
+use self::bans::Bans;
 use self::differences::Differences;
 use self::erased::ErasedUsers;
 use self::files::Files;
@@ -171,7 +173,7 @@ async fn import(args: &ImportArgs, client: Option<&Client<'_>>) -> Result<Value,
         args,
     };
     Box::pin(compare_structure(&plan, &source, stated_ms, &erased_users)).await?;
-    let import = Import::new(&plan, &files)?;
+    let import = Import::new(&plan, &files, Box::pin(Bans::load(&plan)).await?)?;
     import.inspect().await?;
     if let Some(client) = import.writer() {
         records.write(client, Phase::Before).await?;

@@ -1,10 +1,12 @@
 //! What a later `throng ctl history import` must not undo, also if the run before it was killed.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use serde_json::{Value, json};
 use throng_cluster::ctl::Ctl;
 use throng_cluster::history::kill;
 
-use crate::support::{Cluster, Finished, TempCluster};
+use crate::support::{Cluster, Finished, TempCluster, until};
 use crate::throng;
 
 /// 2023-11-14 22:13:20 UTC.
@@ -175,4 +177,47 @@ async fn a_channel_in_which_a_killed_run_has_lost_something_stays_closed() {
         migration.import(&remainder, &["--finish", "--accept-loss"]).ok();
         assert_eq!(migration.get("channels/hall")["archived"], false);
     }
+}
+
+#[test]
+fn a_later_run_does_not_undo_the_cleanup_of_a_ban() {
+    let cluster = TempCluster::up(1);
+    let (migration, members) = (Migration::new(&cluster, "club"), ["ann", "rude", "troll"]);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time");
+    let senders = ["ann", "rude", "troll"].repeat(2).into_iter();
+    let mut lines = Vec::from_iter(
+        (now.as_secs() * 1_000 - 600_000..)
+            .zip(senders)
+            .map(|(ms, user)| message(user, ms)),
+    );
+    let reactions = json!([{"reaction": "👍", "count": 3, "users": members}]);
+    (lines[0]["reactions"], lines[3]["reactions"]) = (reactions.clone(), reactions);
+    migration
+        .import(&migration.write(None, &members, &lines[..3]), &[])
+        .ok();
+    cluster.api("PUT", "groups/club/bans/rude", json!({}));
+    cluster.api(
+        "PUT",
+        "groups/club/bans/troll",
+        json!({"delete_messages_seconds": 86_400}),
+    );
+    until(|| migration.get("deletion"), |status| status["done"] == true);
+
+    let report = migration
+        .import(&migration.write(None, &members, &lines), &[])
+        .exits(0)
+        .json();
+    let reacted = members.map(|user| {
+        cluster.get(&format!("users/{user}/reactions"))["reactions"]
+            .as_array()
+            .map(Vec::len)
+    });
+    assert_eq!(reacted, [2, 1, 0].map(Some), "{report}");
+    let page = migration.get("channels/hall/messages?after=0");
+    let entries = page["messages"].as_array().into_iter().flatten();
+    let holes = entries
+        .filter(|entry| entry["kind"] == "message")
+        .map(|entry| entry["hole"] == "deleted");
+    assert_eq!(Vec::from_iter(holes), [false, false, true].repeat(2), "{page}");
+    assert_eq!(report["differences"]["banned_senders"], 1, "{report}");
 }

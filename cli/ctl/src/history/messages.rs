@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use throng_admin::datetime;
 use throng_output::failure::Failure;
 
+use super::bans::Bans;
 use super::batch::{self, Batch, Log, LoggedMessage};
 use super::differences::Differences;
 use super::files::Files;
@@ -68,6 +69,7 @@ pub struct Import<'a> {
     files: &'a Files,
     records: &'a Records<'a>,
     differences: &'a Differences,
+    bans: Option<Bans<'a>>,
     client: Option<&'a Client<'a>>,
     is_dry: bool,
     accepts_loss: bool,
@@ -81,7 +83,7 @@ pub struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    pub fn new(plan: &Reconciler<'a>, files: &'a Files) -> Result<Self, Failure> {
+    pub fn new(plan: &Reconciler<'a>, files: &'a Files, bans: Option<Bans<'a>>) -> Result<Self, Failure> {
         let stage = plan.stage;
         let bar = ProgressBar::new(stage.number("SELECT count(*) FROM messages", [])?);
         Ok(Self {
@@ -89,6 +91,7 @@ impl<'a> Import<'a> {
             files,
             records: plan.records,
             differences: plan.differences,
+            bans,
             client: plan.survey.client,
             is_dry: plan.args.dry_run,
             accepts_loss: plan.args.accept_loss,

@@ -4,6 +4,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 use throng_output::failure::Failure;
 
+use super::bans::has_actor;
 use super::reconcile::{Reconciler, complete_kind, field_digest};
 use super::records::Record;
 use super::stage::{self, DECLARED, HAS_MESSAGES, Stage, each_line};
@@ -116,10 +117,7 @@ impl Reconciler<'_> {
         }
         if list.kind == Kind::Bans {
             let is_same = field_digest(&stored["until_ms"]).unwrap_or_default() == record.field(0);
-            let has_actor = ["by", "staff", "reason"]
-                .iter()
-                .any(|field| stored[field].is_string());
-            return Ok((has_actor || !is_same).then_some("the ban was renewed in throng"));
+            return Ok((has_actor(stored) || !is_same).then_some("the ban was renewed in throng"));
         }
         let Some(client) = self.survey.client.filter(|_| list.kind == Kind::Channels) else {
             return Ok(None);

@@ -50,6 +50,7 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 /// - A `list` is the key of a [`List`], or a [`messages_key`]. `losses` has those with a refused line, or the empty key if
 ///   that could belong to any. `listed` has the file's items, and `surveyed_items` the cluster's.
 ///   `unlisted_creators` has those who are members by a `group` line alone.
+/// - `banned` has the users of [throng's bans](super::bans), each with the time and the state of their last stored message.
 /// - `records`, `known_ids`, `obsolete` and `writes` belong to the [import records](super::records).
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA cache_size = -8192; PRAGMA temp_store = FILE; BEGIN;
@@ -69,6 +70,8 @@ const SCHEMA: &str = "
     CREATE TABLE obsolete (key, number);
     CREATE TABLE writes (key, user, line, before, after, UNIQUE (key, user));
     CREATE INDEX writes_by_line ON writes (line);
+    CREATE TABLE banned (grp, user, last_ms, is_deleted, PRIMARY KEY (grp, user)) WITHOUT ROWID;
+    CREATE TABLE banned_reactions (grp, user, channel, place, reaction, PRIMARY KEY (grp, user, channel, place, reaction)) WITHOUT ROWID;
     CREATE TABLE removals (turn, path, name, is_member);
     CREATE TABLE updates (channel, adds_pin, seq, place, difference, line, json, PRIMARY KEY (channel, adds_pin, seq));
     CREATE TABLE excluded (grp, name, line, PRIMARY KEY (grp, name)) WITHOUT ROWID;

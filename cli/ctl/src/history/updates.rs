@@ -31,6 +31,7 @@ pub struct Entry {
     pub seq: u64,
     pub kind: String,
     pub at_ms: u64,
+    pub sender: Option<String>,
     pub client_message_id: String,
     pub annotations: Value,
     pub qualities: Value,

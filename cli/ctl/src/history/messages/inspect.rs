@@ -34,13 +34,10 @@ pub(super) struct Scope {
 impl Import<'_> {
     /// Reads the retention and history of the channels that exist. It changes nothing in the cluster.
     pub async fn inspect(&self) -> Result<(), Failure> {
-        match self.client {
-            Some(client) => {
-                self.each_channel(|channel| self.inspect_channel(client, channel))
-                    .await
-            }
-            None => Ok(()),
-        }
+        let Some(client) = self.client else { return Ok(()) };
+        self.each_channel(|channel| self.inspect_channel(client, channel))
+            .await?;
+        self.bans.map_or(Ok(()), |bans| bans.clean_new_messages())
     }
 
     async fn inspect_channel(&self, client: &Client<'_>, mut channel: Channel) -> Result<(), Failure> {
@@ -162,6 +159,13 @@ impl Import<'_> {
         };
         let sql = "SELECT at_ms, line, json FROM messages WHERE channel = ? AND hash = ? AND place IS NULL";
         let staged: Option<(u64, u64, String)> = self.stage.row(sql, (channel.id, logged.hash))?;
+        if let Some(bans) = self.bans.filter(|_| !channel.is_direct) {
+            bans.observe(
+                &channel.group,
+                entry,
+                staged.as_ref().map(|staged| staged.2.as_str()),
+            )?;
+        }
         if let Some((_, line, json)) = staged.as_ref().filter(|staged| staged.0 == logged.at_ms) {
             if scope.is_some() {
                 self.compare(channel, entry, *line, Message::from_json(json))?;
@@ -225,6 +229,9 @@ impl Import<'_> {
         line: u64,
         mut message: Message,
     ) -> Result<(), Failure> {
+        if let Some(bans) = self.bans.filter(|_| entry.hole.is_none()) {
+            bans.drop_reactions(&mut message, &entry.place)?;
+        }
         let stored = items(&entry.annotations["attachments"]).len();
         let mut files = 0;
         if message.files.len() > stored && entry.hole.is_none() {
