@@ -221,3 +221,46 @@ fn a_later_run_does_not_undo_the_cleanup_of_a_ban() {
     assert_eq!(Vec::from_iter(holes), [false, false, true].repeat(2), "{page}");
     assert_eq!(report["differences"]["banned_senders"], 1, "{report}");
 }
+
+#[test]
+fn a_dry_run_refuses_the_settings_that_the_cluster_refuses() {
+    let cluster = TempCluster::up(1);
+    let list = |word: &str| json!({"action": "mask", "words": [word]});
+    cluster.api("PUT", "moderation/word-lists/old", list("a"));
+    cluster
+        .ctl("limits set --scope app --kind message --rate 100/s")
+        .ok();
+    let lines = [
+        json!({"type": "group", "group": "g", "creator": "ann"}),
+        json!({"setting": "word_list", "name": "old", "value": list("a")}),
+        json!({"setting": "word_list", "name": "new", "value": list("b")}),
+        json!({"setting": "moderation", "group": "g", "value": {"word_lists": ["old", "new"]}}),
+        json!({"setting": "word_list", "name": "old", "value": list("b")}),
+        json!({"setting": "moderation", "value": {"word_lists": ["typo"]}}),
+        json!({"setting": "moderation", "value": {"hook": "typo"}}),
+        json!({"setting": "rate_limits", "group": "g", "value": {"message": {"rate": 1_000}}}),
+        json!({"setting": "presence", "group": "typo", "value": {"visible": true}}),
+        json!({"setting": "retention", "group": "g", "channel": "typo", "value": {}}),
+        json!({"setting": "retention", "direct": ["ann", "typo"], "value": {}}),
+    ];
+    let lines = lines.map(|mut line| {
+        line["type"] = json!(line["type"].as_str().unwrap_or("settings"));
+        line.to_string()
+    });
+    let file = cluster.dir.join("settings.jsonl");
+    std::fs::write(&file, lines.join("\n")).expect("written");
+    for flag in ["--dry-run", "--finish"] {
+        cluster
+            .ctl_with("history import", &[&file.to_string_lossy(), flag])
+            .exits(1);
+        let refused = std::fs::read_to_string(file.with_extension("refused.jsonl")).expect("refused lines");
+        let numbers = refused
+            .lines()
+            .map(|entry| serde_json::from_str::<Value>(entry).expect("JSON")["line"].take());
+        assert_eq!(
+            Vec::from_iter(numbers),
+            Vec::from_iter(5..=11),
+            "{flag}: {refused}"
+        );
+    }
+}
