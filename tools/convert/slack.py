@@ -25,7 +25,8 @@ NOT_MEMBERS = ("deleted", "is_bot", "is_restricted", "is_ultra_restricted", "is_
 CONTENT = re.compile(
     r"|tombstone|(bot|me)_message|(thread|reply)_broadcast|file_\w+|document_\w+|slackbot_response|huddle_thread"
 )
-HOSTS = r"https://([a-z0-9-]+\.)*slack(-gov)?\.com"
+# Only the file servers: at slack.com, an address in an export could call any method of the Web API with the token.
+HOSTS = r"https://files(-[a-z0-9]+)?\.slack(-gov)?\.com"
 # Code and references, inside which nothing is formatted.
 REFERENCE = re.compile(r"<((?:[@#][A-Z]|![a-z]|[a-zA-Z][\w+.-]*:)[^<>\n]*)>")
 LITERAL = re.compile(rf"```(.+?)```|`([^`\n]+)`|{REFERENCE.pattern}", re.DOTALL)

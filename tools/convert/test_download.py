@@ -7,6 +7,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from download import ATTEMPTS, FAILURES_MAX, Downloader, Failed
+from slack import HOSTS
 from test_slack import DAY, NO_DAYS, SlackCase, post
 
 Reply = tuple[int, dict[str, str], bytes]
@@ -62,6 +63,10 @@ class DownloadTest(SlackCase):
         for url in (service, service, stranger, local.as_uri(), f"{service}@{stranger[7:]}/"):
             self.assertRaises(Failed, downloader.fetch, url, self.out / "file")
         self.assertEqual((len(seen), at_stranger), (4, []))
+
+    def test_slacks_token_cannot_reach_its_web_api(self) -> None:
+        names = ("files.slack.com", "files-origin.slack-gov.com", "slack.com", "acme.slack.com", "files.slack.com.test")
+        self.assertEqual([name for name in names if re.fullmatch(HOSTS, f"https://{name}")], list(names[:2]))
 
     def test_retries_back_off_and_end(self) -> None:
         waits: list[float] = []
