@@ -20,7 +20,7 @@ from functools import cache
 from pathlib import Path
 from typing import IO, Any
 
-from download import Downloader, Failed, host, read_token
+from download import Downloader, Exhausted, Failed, host, read_token
 from errors import DAMAGED, MALFORMED, BadInput, Unreadable, reason
 from times import EARLIEST_MS, Span, moment, span
 
@@ -259,13 +259,17 @@ class History:
             raise Failed("not downloaded; see --download" if url else "the export has neither the file nor its address")
         for folder in (partial.parent, marker.parent):
             folder.mkdir(exist_ok=True)
+        failure = marker.with_suffix(".failed")
         try:
-            self.downloader.fetch(url, partial, size)
-        except Failed:
+            self.downloader.fetch(url, partial, size, failure.exists())
+        except Failed as error:
+            if isinstance(error, Exhausted):
+                failure.touch()
             self.failed_downloads += 1
             partial.unlink(missing_ok=True)
             raise
         save(marker, path := self.keep(partial))
+        failure.unlink(missing_ok=True)
         self.downloads += 1
         if self.downloads % 100 == 0:
             print(f"downloaded {self.downloads} files", file=sys.stderr)

@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import re
+import socket
+import sqlite3
 import threading
+import time
+from contextlib import closing
+from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest.mock import patch
 
-from download import ATTEMPTS, FAILURES_MAX, Downloader, Failed
+from download import ATTEMPTS, FAILURES_MAX, WAIT_SECONDS_MAX, Downloader, Failed
+from errors import BadInput
+from history import History
 from slack import HOSTS
 from test_slack import DAY, NO_DAYS, SlackCase, post
 
@@ -78,3 +87,38 @@ class DownloadTest(SlackCase):
         for reason in ("larger", *["no complete response"] * FAILURES_MAX, "keeps failing"):
             self.assertRaisesRegex(Failed, reason, downloader.fetch, service, self.out / "file")
         self.assertEqual(len(seen), 5 + FAILURES_MAX * ATTEMPTS)
+
+    def test_files_that_always_fail_do_not_block_a_resumed_download(self) -> None:
+        busy: Reply = (500, {}, b"")
+        service, _ = self.serve(*[busy] * (2 * FAILURES_MAX * ATTEMPTS), FILE)
+        for is_resumed in (False, True):
+            with closing(sqlite3.connect("")) as database:
+                history = History(self.out, database)
+                history.downloader = Downloader(re.escape(service), "", 100, lambda _: None)
+                files = [history.file(None, "a", service, str(key)) for key in range(FAILURES_MAX + 1)]
+            self.assertEqual([bool(file) for file in files], [False] * FAILURES_MAX + [is_resumed])
+
+    def test_a_transfer_is_bounded_in_size_and_time(self) -> None:
+        service, seen = self.serve((200, {"Content-Length": "101"}, b"data"), FILE)
+        downloader = Downloader(re.escape(service), "", 100, lambda _: None)
+        self.assertRaisesRegex(Failed, "larger", downloader.fetch, service, self.out / "file")
+        self.assertEqual(len(seen), 1)
+        downloader.clock = itertools.count(step=3600).__next__
+        self.assertRaisesRegex(Failed, "too slow", downloader.fetch, service, self.out / "file")
+
+    def test_retry_after_may_be_a_date(self) -> None:
+        waits: list[float] = []
+        service, _ = self.serve((503, {"Retry-After": formatdate(time.time() + 86_400, usegmt=True)}, b""), FILE)
+        Downloader(re.escape(service), "", 100, waits.append).fetch(service, self.out / "file")
+        self.assertEqual(waits, [WAIT_SECONDS_MAX])
+
+    def test_a_file_is_synced_and_a_failure_names_its_cause(self) -> None:
+        service, seen = self.serve(FILE)
+        downloader = Downloader(r"http://127\.0\.0\.1:\d+", "", 100, lambda _: None)
+        with patch("os.fsync", side_effect=OSError(28, "No space left")):
+            self.assertRaisesRegex(BadInput, "No space", downloader.fetch, service, self.out / "file")
+        self.assertEqual(len(seen), 1)
+        with socket.socket() as unused:
+            unused.bind(("127.0.0.1", 0))
+            url = f"http://127.0.0.1:{unused.getsockname()[1]}"
+            self.assertRaisesRegex(Failed, "refused", downloader.fetch, url, self.out / "file")
