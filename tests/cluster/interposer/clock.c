@@ -8,10 +8,10 @@
 #include <time.h>
 
 int clock_gettime(clockid_t id, struct timespec *now) {
-    static int (*next)(clockid_t, struct timespec *);
-    if (next == NULL) next = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
+    static typeof(clock_gettime) *next;
+    if (next == nullptr) next = dlsym(RTLD_NEXT, "clock_gettime");
     int done = next(id, now);
     const char *ahead = getenv("THRONG_CLOCK_AHEAD");
-    if (done == 0 && id == CLOCK_REALTIME && ahead != NULL) now->tv_sec += strtol(ahead, NULL, 10);
+    if (done == 0 && id == CLOCK_REALTIME && ahead != nullptr) now->tv_sec += strtol(ahead, nullptr, 10);
     return done;
 }

@@ -20,27 +20,27 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-static int exists(const char *variable) {
+static bool exists(const char *variable) {
     const char *path = getenv(variable);
-    return path != NULL && access(path, F_OK) == 0;
+    return path != nullptr && access(path, F_OK) == 0;
 }
 
-static int is_lmdb(int fd) {
+static bool is_lmdb(int fd) {
     char link[32], path[4096] = {0};
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/data.mdb") != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/data.mdb") != nullptr;
 }
 
 static void hold(int fd) {
     while (exists("THRONG_DISK_HOLD") || (exists("THRONG_DISK_HOLD_CHECKPOINT") && is_lmdb(fd))) usleep(2000);
-    FILE *delay = exists("THRONG_DISK_DELAY") ? fopen(getenv("THRONG_DISK_DELAY"), "re") : NULL;
-    if (delay == NULL) return;
+    FILE *delay = exists("THRONG_DISK_DELAY") ? fopen(getenv("THRONG_DISK_DELAY"), "re") : nullptr;
+    if (delay == nullptr) return;
     unsigned ms;
     if (fscanf(delay, "%u", &ms) == 1) usleep(ms * 1000);
     fclose(delay);
 }
 
-static int is_file(int fd) {
+static bool is_file(int fd) {
     struct stat status;
     return fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
 }
@@ -72,37 +72,37 @@ static void hold_if_synchronous(int fd) {
     if (flags >= 0 && (flags & O_DSYNC)) hold(fd);
 }
 
-#define REAL(type, name, ...) \
-    static type (*real)(__VA_ARGS__); \
-    if (real == NULL) real = (type (*)(__VA_ARGS__))dlsym(RTLD_NEXT, #name)
+#define REAL(name) \
+    static typeof(name) *real; \
+    if (real == nullptr) real = dlsym(RTLD_NEXT, #name)
 
 int fdatasync(int fd) {
-    REAL(int, fdatasync, int);
+    REAL(fdatasync);
     hold(fd);
     return real(fd);
 }
 
 int fsync(int fd) {
-    REAL(int, fsync, int);
+    REAL(fsync);
     hold(fd);
     return real(fd);
 }
 
 int msync(void *start, size_t length, int flags) {
-    REAL(int, msync, void *, size_t, int);
+    REAL(msync);
     hold(-1);
     return real(start, length, flags);
 }
 
 ssize_t write(int fd, const void *bytes, size_t count) {
-    REAL(ssize_t, write, int, const void *, size_t);
+    REAL(write);
     size_t fits = room(fd, count);
     if (count > 0 && fits == 0) return no_space();
     return real(fd, bytes, fits);
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
-    REAL(ssize_t, pwrite, int, const void *, size_t, off_t);
+    REAL(pwrite);
     size_t fits = room(fd, count);
     if (count > 0 && fits == 0) return no_space();
     hold_if_synchronous(fd);
@@ -110,7 +110,7 @@ ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
 }
 
 ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t offset) {
-    REAL(ssize_t, pwrite64, int, const void *, size_t, off64_t);
+    REAL(pwrite64);
     size_t fits = room(fd, count);
     if (count > 0 && fits == 0) return no_space();
     hold_if_synchronous(fd);
@@ -119,14 +119,14 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t offset) {
 
 /* A short vectored write writes only its first buffer. */
 ssize_t writev(int fd, const struct iovec *parts, int count) {
-    REAL(ssize_t, writev, int, const struct iovec *, int);
+    REAL(writev);
     size_t bytes = total(parts, count), fits = room(fd, bytes);
     if (bytes > 0 && fits == 0) return no_space();
     return real(fd, parts, fits < bytes ? 1 : count);
 }
 
 ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset) {
-    REAL(ssize_t, pwritev, int, const struct iovec *, int, off_t);
+    REAL(pwritev);
     size_t bytes = total(parts, count), fits = room(fd, bytes);
     if (bytes > 0 && fits == 0) return no_space();
     hold_if_synchronous(fd);

@@ -12,7 +12,7 @@ pub fn build(dir: &Path, name: &str, text: &str) -> Result<PathBuf> {
     fs::write(&source, text).context("writing the interposer's source")?;
     let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());
     let status = Command::new(&compiler)
-        .args(["-shared", "-fPIC", "-O1", "-o"])
+        .args(["-std=c23", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1", "-o"])
         .arg(&library)
         .arg(&source)
         .arg("-ldl")

@@ -29,9 +29,9 @@ enum { CREATE = 1, WRITE = 2, TRUNCATE = 3, SYNC = 4, RENAME = 5, UNLINK = 6, MK
 enum { SYNCHRONOUS = 1 };
 
 /* Descriptors above this are not tracked; a recorded process opens a few dozen. */
-#define DESCRIPTORS_MAX 4096
+constexpr int DESCRIPTORS_MAX = 4096;
 /* The maximum number of buffers in one vectored write; LMDB uses 64. */
-#define PARTS_MAX 1024
+constexpr int PARTS_MAX = 1024;
 
 struct head {
     uint8_t kind, flags;
@@ -47,9 +47,9 @@ static int record = -1;
 /* The inode behind a descriptor of a file below the root; 0 for all others. */
 static uint64_t inode_of[DESCRIPTORS_MAX];
 
-#define REAL(type, name, ...) \
-    static type (*real)(__VA_ARGS__); \
-    if (real == NULL) real = (type (*)(__VA_ARGS__))dlsym(RTLD_NEXT, #name)
+#define REAL(name) \
+    static typeof(name) *real; \
+    if (real == nullptr) real = dlsym(RTLD_NEXT, #name)
 
 static void give_up(const char *why) {
     fprintf(stderr, "capture: %s: %s\n", why, strerror(errno));
@@ -59,8 +59,8 @@ static void give_up(const char *why) {
 __attribute__((constructor)) static void begin(void) {
     const char *folder = getenv("THRONG_CAPTURE_ROOT");
     const char *file = getenv("THRONG_CAPTURE_RECORD");
-    if (folder == NULL || file == NULL) return;
-    int (*real_open)(const char *, int, ...) = (int (*)(const char *, int, ...))dlsym(RTLD_NEXT, "open64");
+    if (folder == nullptr || file == nullptr) return;
+    typeof(open64) *real_open = dlsym(RTLD_NEXT, "open64");
     record = real_open(file, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     if (record < 0) give_up(file);
     root_length = strlen(folder);
@@ -70,9 +70,7 @@ __attribute__((constructor)) static void begin(void) {
 
 static void append(uint8_t kind, uint8_t flags, uint64_t inode, uint64_t offset, const char *names,
                    size_t names_length, const struct iovec *data, int parts, size_t bytes) {
-    static ssize_t (*real_writev)(int, const struct iovec *, int);
-    if (real_writev == NULL)
-        real_writev = (ssize_t (*)(int, const struct iovec *, int))dlsym(RTLD_NEXT, "writev");
+    REAL(writev);
     struct head head = {kind, flags, 0, (uint32_t)names_length, inode, offset, bytes};
     struct iovec all[PARTS_MAX + 2];
     int count = 0;
@@ -85,11 +83,11 @@ static void append(uint8_t kind, uint8_t flags, uint64_t inode, uint64_t offset,
         left -= take;
     }
     ssize_t whole = (ssize_t)(sizeof head + names_length + bytes);
-    if (real_writev(record, all, count) != whole) give_up("the record cannot be written");
+    if (real(record, all, count) != whole) give_up("the record cannot be written");
 }
 
 /* Whether a path is below the root, by its text: recorded processes use absolute paths. */
-static int below(const char *path) {
+static bool below(const char *path) {
     return record >= 0 && strncmp(path, root, root_length) == 0 &&
            (path[root_length] == '/' || path[root_length] == 0);
 }
@@ -115,24 +113,24 @@ static int synchronous(int fd) {
 }
 
 /* Called under the lock, with the descriptor just opened. */
-static void opened(const char *path, int flags, int existed, int fd) {
+static void opened(const char *path, int flags, bool existed, int fd) {
     struct stat status;
     if (fd < 0 || !below(path) || fstat(fd, &status) != 0) return;
     if (fd >= DESCRIPTORS_MAX) give_up("too many descriptors");
     inode_of[fd] = status.st_ino;
     if (S_ISREG(status.st_mode) && (flags & O_CREAT) && !existed)
-        append(CREATE, 0, status.st_ino, 0, path, strlen(path), NULL, 0, 0);
+        append(CREATE, 0, status.st_ino, 0, path, strlen(path), nullptr, 0, 0);
     else if (S_ISREG(status.st_mode) && (flags & O_TRUNC))
-        append(TRUNCATE, 0, status.st_ino, 0, NULL, 0, NULL, 0, 0);
+        append(TRUNCATE, 0, status.st_ino, 0, nullptr, 0, nullptr, 0, 0);
 }
 
 static int open_with(const char *symbol, int folder, const char *path, int flags, mode_t mode) {
-    int (*real)(int, const char *, int, ...) = (int (*)(int, const char *, int, ...))dlsym(RTLD_NEXT, symbol);
+    typeof(openat) *real = dlsym(RTLD_NEXT, symbol);
     char buffer[PATH_MAX];
     const char *full = absolute(folder, path, buffer);
     if (!below(full)) return real(folder, path, flags, mode);
     pthread_mutex_lock(&lock);
-    int existed = access(full, F_OK) == 0;
+    bool existed = access(full, F_OK) == 0;
     int fd = real(folder, path, flags, mode);
     int error = errno;
     opened(full, flags, existed, fd);
@@ -171,7 +169,7 @@ int openat64(int folder, const char *path, int flags, ...) {
 }
 
 int close(int fd) {
-    REAL(int, close, int);
+    REAL(close);
     if (!tracked(fd)) return real(fd);
     pthread_mutex_lock(&lock);
     inode_of[fd] = 0;
@@ -184,7 +182,7 @@ int close(int fd) {
 static void written(int fd, const struct iovec *parts, int count, off64_t offset, ssize_t bytes) {
     if (count > PARTS_MAX) give_up("too many parts of a write");
     if (bytes > 0)
-        append(WRITE, (uint8_t)synchronous(fd), inode_of[fd], (uint64_t)offset, NULL, 0, parts, count, (size_t)bytes);
+        append(WRITE, (uint8_t)synchronous(fd), inode_of[fd], (uint64_t)offset, nullptr, 0, parts, count, (size_t)bytes);
 }
 
 #define RECORDED_WRITE(call, parts, count, at) \
@@ -207,35 +205,35 @@ static off64_t here(int fd) {
 }
 
 ssize_t write(int fd, const void *bytes, size_t count) {
-    REAL(ssize_t, write, int, const void *, size_t);
+    REAL(write);
     struct iovec part = {(void *)bytes, count};
     RECORDED_WRITE(real(fd, bytes, count), &part, 1, here(fd));
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
-    REAL(ssize_t, pwrite, int, const void *, size_t, off_t);
+    REAL(pwrite);
     struct iovec part = {(void *)bytes, count};
     RECORDED_WRITE(real(fd, bytes, count, offset), &part, 1, offset);
 }
 
 ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t offset) {
-    REAL(ssize_t, pwrite64, int, const void *, size_t, off64_t);
+    REAL(pwrite64);
     struct iovec part = {(void *)bytes, count};
     RECORDED_WRITE(real(fd, bytes, count, offset), &part, 1, offset);
 }
 
 ssize_t writev(int fd, const struct iovec *parts, int count) {
-    REAL(ssize_t, writev, int, const struct iovec *, int);
+    REAL(writev);
     RECORDED_WRITE(real(fd, parts, count), parts, count, here(fd));
 }
 
 ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset) {
-    REAL(ssize_t, pwritev, int, const struct iovec *, int, off_t);
+    REAL(pwritev);
     RECORDED_WRITE(real(fd, parts, count, offset), parts, count, offset);
 }
 
 ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset) {
-    REAL(ssize_t, pwritev64, int, const struct iovec *, int, off64_t);
+    REAL(pwritev64);
     RECORDED_WRITE(real(fd, parts, count, offset), parts, count, offset);
 }
 
@@ -245,49 +243,49 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset) 
     pthread_mutex_lock(&lock); \
     int result = call; \
     int error = errno; \
-    if (result == 0) append(kind, 0, inode_of[fd], (uint64_t)(offset), NULL, 0, NULL, 0, 0); \
+    if (result == 0) append(kind, 0, inode_of[fd], (uint64_t)(offset), nullptr, 0, nullptr, 0, 0); \
     pthread_mutex_unlock(&lock); \
     errno = error; \
     return result
 
 int ftruncate(int fd, off_t length) {
-    REAL(int, ftruncate, int, off_t);
+    REAL(ftruncate);
     RECORDED(real(fd, length), TRUNCATE, length);
 }
 
 int ftruncate64(int fd, off64_t length) {
-    REAL(int, ftruncate64, int, off64_t);
+    REAL(ftruncate64);
     RECORDED(real(fd, length), TRUNCATE, length);
 }
 
 int fsync(int fd) {
-    REAL(int, fsync, int);
+    REAL(fsync);
     RECORDED(real(fd), SYNC, 0);
 }
 
 int fdatasync(int fd) {
-    REAL(int, fdatasync, int);
+    REAL(fdatasync);
     RECORDED(real(fd), SYNC, 0);
 }
 
 int msync(void *start, size_t length, int flags) {
-    REAL(int, msync, void *, size_t, int);
+    REAL(msync);
     /* No recorded process writes through a memory map; if one starts to, the reader must fail. */
     pthread_mutex_lock(&lock);
-    if (record >= 0) append(UNSUPPORTED, 0, 0, 0, "msync", 5, NULL, 0, 0);
+    if (record >= 0) append(UNSUPPORTED, 0, 0, 0, "msync", 5, nullptr, 0, 0);
     pthread_mutex_unlock(&lock);
     return real(start, length, flags);
 }
 
 int mkdir(const char *path, mode_t mode) {
-    REAL(int, mkdir, const char *, mode_t);
+    REAL(mkdir);
     if (!below(path)) return real(path, mode);
     pthread_mutex_lock(&lock);
     int result = real(path, mode);
     int error = errno;
     struct stat status;
     if (result == 0 && stat(path, &status) == 0)
-        append(MKDIR, 0, status.st_ino, 0, path, strlen(path), NULL, 0, 0);
+        append(MKDIR, 0, status.st_ino, 0, path, strlen(path), nullptr, 0, 0);
     pthread_mutex_unlock(&lock);
     errno = error;
     return result;
@@ -295,28 +293,28 @@ int mkdir(const char *path, mode_t mode) {
 
 static int removed(int result, const char *path) {
     int error = errno;
-    if (result == 0) append(UNLINK, 0, 0, 0, path, strlen(path), NULL, 0, 0);
+    if (result == 0) append(UNLINK, 0, 0, 0, path, strlen(path), nullptr, 0, 0);
     pthread_mutex_unlock(&lock);
     errno = error;
     return result;
 }
 
 int unlink(const char *path) {
-    REAL(int, unlink, const char *);
+    REAL(unlink);
     if (!below(path)) return real(path);
     pthread_mutex_lock(&lock);
     return removed(real(path), path);
 }
 
 int rmdir(const char *path) {
-    REAL(int, rmdir, const char *);
+    REAL(rmdir);
     if (!below(path)) return real(path);
     pthread_mutex_lock(&lock);
     return removed(real(path), path);
 }
 
 int unlinkat(int folder, const char *path, int flags) {
-    REAL(int, unlinkat, int, const char *, int);
+    REAL(unlinkat);
     char buffer[PATH_MAX];
     const char *full = absolute(folder, path, buffer);
     if (!below(full)) return real(folder, path, flags);
@@ -325,7 +323,7 @@ int unlinkat(int folder, const char *path, int flags) {
 }
 
 int rename(const char *from, const char *to) {
-    REAL(int, rename, const char *, const char *);
+    REAL(rename);
     if (!below(from) && !below(to)) return real(from, to);
     pthread_mutex_lock(&lock);
     int result = real(from, to);
@@ -333,7 +331,7 @@ int rename(const char *from, const char *to) {
     if (result == 0) {
         char names[2 * PATH_MAX];
         int length = snprintf(names, sizeof names, "%s%c%s", from, 0, to);
-        append(RENAME, 0, 0, 0, names, (size_t)length, NULL, 0, 0);
+        append(RENAME, 0, 0, 0, names, (size_t)length, nullptr, 0, 0);
     }
     pthread_mutex_unlock(&lock);
     errno = error;

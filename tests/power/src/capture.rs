@@ -76,7 +76,7 @@ fn build(dir: &Path) -> Result<PathBuf> {
     let library = dir.join("capture.so");
     let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());
     let status = Command::new(&compiler)
-        .args(["-shared", "-fPIC", "-O1", "-o"])
+        .args(["-std=c23", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1", "-o"])
         .arg(&library)
         .args([SOURCE, "-ldl", "-lpthread"])
         .status()
