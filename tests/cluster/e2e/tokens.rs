@@ -50,14 +50,6 @@ const EXAMPLES: &[Example] = &[
     },
 ];
 
-/// The oldest Node that the page supports; some earlier versions lack `base64url`.
-const NODE: u32 = 16;
-
-/// The major number of a version such as `v20.1.0`.
-fn major(version: &str) -> Option<u32> {
-    version.trim_start_matches('v').split('.').next()?.parse().ok()
-}
-
 impl Example {
     fn text(&self) -> &'static str {
         assert!(
@@ -71,19 +63,10 @@ impl Example {
         rest.split_once("```").expect("its end").0
     }
 
-    /// Runs the example next to `throng-data`, and returns its token. `None` if the language is not installed, or too old.
+    /// Runs the example next to `throng-data`, and returns its token. `None` if the language is not installed.
     fn token(&self, dir: &Path) -> Option<String> {
         let tool = self.run[0];
-        let version = present(tool, Command::new(tool).arg(self.version).output())?;
-        let version = String::from_utf8_lossy(&version.stdout);
-        if tool == "node" && major(&version) < Some(NODE) {
-            // Skipped rather than failed, because some distributions package no newer Node.
-            let version = version.trim();
-            throng_tools::tell(&format!(
-                "docs/backend/tokens.md asks for Node {NODE}, and this is {version}"
-            ));
-            return None;
-        }
+        present(tool, Command::new(tool).arg(self.version).output())?;
         std::fs::write(dir.join(self.file), self.text()).expect("written");
         let mut command = Command::new(tool);
         command.args(&self.run[1..]).arg(self.file).current_dir(dir);
@@ -98,7 +81,6 @@ async fn an_edge_accepts_the_token_of_each_example_in_the_manual() {
     let _system = up(&data, 1);
     let languages = PAGE.matches("\n```\n").count();
     assert_eq!(languages, EXAMPLES.len(), "every block of the page is run");
-    assert!(PAGE.contains(&format!("Node {NODE} or later")));
     for example in EXAMPLES {
         let Some(token) = example.token(dir.path()) else {
             continue;
