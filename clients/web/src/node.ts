@@ -1,4 +1,4 @@
-// The entry point in Node. It connects with `ws`, because Node 20 has no WebSocket, and that of later versions neither takes a CA nor reports why it failed.
+// The entry point in Node. It connects with `ws`, because Node's own WebSocket neither takes a CA nor reports why it failed.
 import { existsSync, readFileSync } from 'node:fs';
 import tls from 'node:tls';
 import NodeWebSocket from 'ws';
@@ -6,20 +6,17 @@ import { OPEN_TIMEOUT_MS, platform, type Socket } from './transports.ts';
 
 export * from './index.ts';
 
-/** The system's CA bundle on Debian, Red Hat, SUSE, and macOS or Alpine. */
-const SYSTEM_BUNDLES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem', '/etc/ssl/cert.pem'];
 /** An edge that does not confirm a close keeps the process alive for this long. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
 let defaultTrust: tls.SecureContext | undefined;
 
-/** The system's CAs and Node's own. By default Node ignores the former, and before 22.15 it has no function to read them. */
+/** The system's CAs and Node's own. By default Node ignores the former. */
 function defaultCas(): string[] {
-  const { SSL_CERT_FILE, NODE_EXTRA_CA_CERTS } = process.env;
-  const files = [SSL_CERT_FILE ?? SYSTEM_BUNDLES.find(existsSync), NODE_EXTRA_CA_CERTS];
-  const fromFiles = files.flatMap((file) => (file && existsSync(file) ? [readFileSync(file, 'utf8')] : []));
-  const fromStore = (tls as { getCACertificates?(type: 'system'): string[] }).getCACertificates?.('system') ?? [];
-  return [...tls.rootCertificates, ...fromFiles, ...fromStore];
+  // On macOS and Windows, Node does not count this file among the system's CAs.
+  const { SSL_CERT_FILE } = process.env;
+  const fromFile = SSL_CERT_FILE && existsSync(SSL_CERT_FILE) ? [readFileSync(SSL_CERT_FILE, 'utf8')] : [];
+  return [...(['bundled', 'extra', 'system'] as const).flatMap((type) => tls.getCACertificates(type)), ...fromFile];
 }
 
 function trust(ca: string | undefined): tls.SecureContext {
