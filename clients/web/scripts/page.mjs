@@ -10,9 +10,23 @@ const EMOJI_VERSION_MAX = 14;
 /** The rules of markdown-it that content/markdown.ts never enables. Enabling one that is listed here throws. */
 const UNUSED_RULES = 'replacements smartquotes table code hr reference html_block heading lheading newline escape image autolink html_inline entity';
 
-/** Removes those rules from the parser's tables, so that the bundler drops their code. */
-const dropUnusedRules = {
-  name: 'drop-unused-rules',
+/** Other code of markdown-it that the app never reaches but the bundler keeps, each with its replacement. */
+const UNUSED_CODE = [
+  // The patterns of the rule `html_block`.
+  [/^var html_blocks_default = .*?(?=^function html_block\()/gms, ''],
+  // The table of the rule `escape`.
+  [/^var ESCAPED = .*?(?=^function escape\()/gms, ''],
+  // The preset `commonmark`.
+  [/^\tcommonmark: \{.*?^\t\}/gms, ''],
+  // The HTML renderer: the app renders the tokens itself.
+  [/^var default_rules = .*?^var Renderer = class \{.*?^\};/gms, 'var Renderer = class {};'],
+  // The helpers that it exports for plugins.
+  [/(?<="utils",\s*)utils_exports/g, 'undefined'],
+];
+
+/** Removes the unused rules from the parser's tables, so that the bundler drops their code, and the other unused code. */
+const trimMarkdownIt = {
+  name: 'trim-markdown-it',
   setup(build) {
     const entry = new RegExp(`\\[\\s*"(${UNUSED_RULES.replaceAll(' ', '|')})",\\s*\\w+(,\\s*\\[[^\\]]*\\])?\\s*\\],?`, 'g');
     build.onLoad({ filter: /markdown-it\.mjs$/ }, ({ path }) => {
@@ -20,7 +34,12 @@ const dropUnusedRules = {
       const found = Array.from(source.matchAll(entry), ([, name]) => name).sort();
       // In another version of the library, the pattern may miss a rule or match other code.
       if (found.join() !== UNUSED_RULES.split(' ').sort().join()) throw new Error(`expected each unused rule of markdown-it once, found: ${found}`);
-      return { contents: source.replace(entry, '') };
+      let contents = source.replace(entry, '');
+      for (const [pattern, replacement] of UNUSED_CODE) {
+        if (contents.match(pattern)?.length !== 1) throw new Error(`expected ${pattern} once in markdown-it`);
+        contents = contents.replace(pattern, replacement);
+      }
+      return { contents };
     });
   },
 };
@@ -41,10 +60,18 @@ const options = {
   write: false,
   metafile: true,
   logLevel: 'warning',
-  plugins: [manglePrivate, dropUnusedRules],
+  plugins: [manglePrivate, trimMarkdownIt],
   // The sources are written for React, and run on Preact, which is a sixth of its size.
   alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './page/src/no-entities.ts' },
 };
+
+/** Gzipped, Terser's output is 3% smaller than esbuild's. */
+async function shrink(source) {
+  const terser = { module: true, ecma: 2022, format: { ascii_only: true } };
+  const { code } = await minify(source, { ...terser, compress: { passes: 2, sequences: false }, mangle: false });
+  // A separate run names the variables in their order after inlining, so that more code repeats.
+  return (await minify(code, { ...terser, compress: false })).code;
+}
 
 function emoji() {
   const read = (path) => JSON.parse(readFileSync(`node_modules/${path}.json`, 'utf8'));
@@ -93,8 +120,7 @@ export async function pageFiles() {
     'index.html': readFileSync('page/src/index.html'),
     'icon.svg': readFileSync('page/src/icon.svg'),
     'manifest.json': readFileSync('page/src/manifest.json'),
-    // Gzipped, Terser's output is 3% smaller than esbuild's.
-    'app.js': (await minify(app.outputFiles[0].text, { module: true, ecma: 2022, compress: { sequences: false }, format: { ascii_only: true } })).code,
+    'app.js': await shrink(app.outputFiles[0].text),
     'worker.js': worker.outputFiles[0].contents,
     'service-worker.js': serviceWorker.outputFiles[0].contents,
     'app.css': styles.outputFiles[0].contents,

@@ -501,7 +501,7 @@ export class Channel {
 
   /** Loads the entries that were missed in a short absence, oldest first. */
   private async catchUp(after: number, head: number): Promise<void> {
-    for (let seq = after; seq < head; ) {
+    for (let seq = after; seq < head;) {
       const next = Math.max(seq + 1, this.timeline.oldest);
       const seqs = await this.loadPage(next - 1, 'After', head - seq, false);
       seq = seqs.at(-1) ?? (this.timeline.isLoaded(next) ? next : head);
@@ -516,7 +516,7 @@ export class Channel {
       !this.lists.has(holder as MessageList) && !(hideReplies ? this.withoutReplies : this).messages.some(isShown);
     if (this.isFilling) return;
     this.isFilling = true;
-    for (let last: Gap | undefined; [...this.holders].some(isEmpty); ) {
+    for (let last: Gap | undefined; [...this.holders].some(isEmpty);) {
       const gap = this.gaps.at(-1);
       if (!gap || gap.to === last?.to) break;
       last = gap;

@@ -80,7 +80,7 @@ export async function sync(client: Client, channelId: ChannelId, after: Position
 
 export async function messages(client: Client, channelId: ChannelId, epoch: number, seqs: readonly number[], options?: CallOptions | number): Promise<Entry[]> {
   const results: Entry[] = [];
-  for (let remaining = ascending(seqs); remaining.length > 0; ) {
+  for (let remaining = ascending(seqs); remaining.length > 0;) {
     const batch = remaining.slice(0, SEQS_MAX);
     const entries = entriesOf(await client.request('ReadMessages', { ...channelId, epoch, seqs: batch }, options));
     results.push(...entries);
@@ -94,7 +94,7 @@ export async function messages(client: Client, channelId: ChannelId, epoch: numb
 export async function changes(client: Client, channelId: ChannelId, from: Position, to: number, since: number, options?: CallOptions | number): Promise<Page> {
   const read = (first: number | bigint): Promise<Page> => client.request('Changes', { ...channelId, epoch: from.epoch, from: first, to, since }, options);
   const all = await read(from.seq);
-  for (let last = all.entries.at(-1); last && last.seq < to; ) {
+  for (let last = all.entries.at(-1); last && last.seq < to;) {
     const { entries } = await read(last.seq + 1n);
     all.entries.push(...entries);
     last = entries.at(-1);

@@ -58,7 +58,7 @@ export class ListSync {
     const { client } = this;
     let { version, updateIndexes } = client.list;
     // Before the first list the user has seen none, and means everything that exists now.
-    for (let more = version.length === 0; more; )
+    for (let more = version.length === 0; more;)
       ({ version, more } = await client.request('ReadList', { version, live: true, titles: true, levels: true, personal: true, inbox: true }, options));
     await client.request('MarkAllRead', { version, news: updateIndexes }, options);
   }

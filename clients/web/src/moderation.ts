@@ -97,7 +97,7 @@ export async function ban(client: Client, group: string, user: string, { until, 
 
 export async function bans(client: Client, group: string, { limit, signal }: ListOptions): Promise<BannedUser[]> {
   const all: BannedUser[] = [];
-  for (let after = 0n; ; ) {
+  for (let after = 0n; ;) {
     const page = await client.request('ReadBans', { group, after }, { signal });
     all.push(...page.bans.map(({ user, until_ms, ...rest }) => ({ user, until: expiryOf(until_ms), ...withoutDefaults(rest) })));
     if (limit && all.length >= limit) return all.slice(0, limit);
@@ -121,7 +121,7 @@ function reportOf(wire: Required<Wire.ReportedMessage>): ReportedMessage {
 
 export async function reports(client: Client, group: string, { reasons = [], sender, limit, signal }: ReportOptions): Promise<ReportedMessage[]> {
   const all: ReportedMessage[] = [];
-  for (let cursor = ''; ; ) {
+  for (let cursor = ''; ;) {
     const page = await client.request('ReadReports', { group, cursor, sender, reasons: Uint8Array.from(reasons, reasonNumber) }, { signal });
     all.push(...(page.reports as Required<Wire.ReportedMessage>[]).map(reportOf));
     if (limit && all.length >= limit) return all.slice(0, limit);

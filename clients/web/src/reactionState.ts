@@ -52,7 +52,7 @@ export async function ownSets(
   options?: CallOptions | number,
 ): Promise<OwnReactionSet[]> {
   const results: OwnReactionSet[] = [];
-  for (let remaining = ascending(seqs); remaining.length > 0; ) {
+  for (let remaining = ascending(seqs); remaining.length > 0;) {
     const page = await client.request('ReadOwnReactions', { ...channelId, epoch, seqs: remaining.slice(0, SEQS_MAX) }, options);
     results.push(...page.messages);
     // Each response covers at least the first, whatever the edge claims.

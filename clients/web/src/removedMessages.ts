@@ -60,7 +60,7 @@ export class RemovedMessages {
   /** Reads and records the cluster's hidden set. */
   async fetch(options?: CallOptions | number): Promise<Position[]> {
     let all: Position[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const last = all.at(-1);
       const page = await this.client.request('ReadHidden', { ...this.channelId, after: last?.seq }, options);
       const { epoch } = page;

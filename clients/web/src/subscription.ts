@@ -144,7 +144,7 @@ function cursorWriter({ store }: Client, key: string): (position: Position) => v
     const isWriting = latest !== undefined;
     latest = position;
     if (isWriting) return;
-    for (let written: Position | undefined; written !== latest; ) {
+    for (let written: Position | undefined; written !== latest;) {
       written = latest;
       await store.set(key, written);
     }

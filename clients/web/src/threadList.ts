@@ -59,7 +59,7 @@ const RETRY_AFTER_MS = 5_000;
 /** Reads all pages. One without progress is the last, so that a faulty edge cannot cause an endless loop. */
 export async function readThreads(client: Client, fields: Fields<ReadThreads>, options?: CallOptions): Promise<UserThread[]> {
   const all: UserThread[] = [];
-  for (let after_name = ''; ; ) {
+  for (let after_name = ''; ;) {
     const { threads, next } = await client.request('ReadThreads', { ...fields, after_name }, options);
     if (next && next === after_name) return all;
     for (const { root_epoch, root_seq, last_reply, last_reply_ms, first_unread, ...thread } of threads) {

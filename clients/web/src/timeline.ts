@@ -168,7 +168,7 @@ export class Timeline {
   versions(range: LoadedRange, response: Versions): void {
     if (response.epoch !== this.epoch) return;
     const to = Math.min(range.to, Number(response.through));
-    for (let from = range.from; from <= to; ) {
+    for (let from = range.from; from <= to;) {
       const block = Math.floor((from - 1) / BLOCK_ENTRIES);
       const end = Math.min(to, (block + 1) * BLOCK_ENTRIES);
       const version = response.versions[response.blocks.indexOf(BigInt(block))] ?? 0;

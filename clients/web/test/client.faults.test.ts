@@ -277,7 +277,7 @@ async function virtual(t: TestContext, isReceiving = false) {
     },
   );
   const pass = (ms: number): void => {
-    for (const end = seen.now + ms; seen.now < end; ) {
+    for (const end = seen.now + ms; seen.now < end;) {
       seen.now += 100;
       for (const timer of [...timers]) if (timer.at <= seen.now && timers.delete(timer)) timer.call();
     }

@@ -59,7 +59,7 @@ export function viewOf(user: User): Promise<View> {
       return { first: seq(shown[0]), last: seq(shown.at(-1)), top: Math.round(shown[0]?.getBoundingClientRect().top ?? 0), line: line && seq(line) };
     };
     let view = look();
-    for (let still = 0; still < 4; ) {
+    for (let still = 0; still < 4;) {
       await new Promise(requestAnimationFrame);
       const now = look();
       still = JSON.stringify(now) === JSON.stringify(view) ? still + 1 : 0;

@@ -57,7 +57,7 @@ export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentB
   let bytes = 0;
   const forward = (from: Stream, to: Stream, through: Bottleneck): void => {
     streams.push(from.setNoDelay());
-    from.on('data', (data) => {
+    from.on('data', (data: Buffer) => {
       for (let at = 0; at < data.length; at += segmentBytes) {
         const segment = data.subarray(at, at + segmentBytes);
         through.pass(segment.length, () => to.writable && to.write(segment));

@@ -26,7 +26,7 @@ interface MentionResults {
 /** Reads the newest mentions in one group: one more than `limit`, if there are as many. */
 async function mentionsIn(client: Client, group: string, limit: number): Promise<(Mention & ConversationId)[]> {
   const results: Mention[] = [];
-  for (let cursor: string | undefined, more = true; more && results.length <= limit; ) {
+  for (let cursor: string | undefined, more = true; more && results.length <= limit;) {
     const page = await client.mentions(group, { cursor });
     results.push(...page.mentions);
     [cursor, more] = [page.next, page.more && page.missing === 0];

@@ -16,7 +16,7 @@ export function isDirect(group: string): boolean {
 
 export async function blocked(client: Client, options?: CallOptions): Promise<string[]> {
   const all: string[] = [];
-  for (let after = 0n; ; ) {
+  for (let after = 0n; ;) {
     const { users, next } = await client.request('ReadBlocks', { after }, options);
     all.push(...users);
     if (next <= after) return all;

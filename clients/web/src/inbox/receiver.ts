@@ -65,7 +65,7 @@ export class InboxReceiver {
     let yielded = '';
     // A channel that changes during a pass recurs with its old `prev`.
     const heads = new Map<string, number>();
-    for (let batch: Inbox | InboxNews = first; ; ) {
+    for (let batch: Inbox | InboxNews = first; ;) {
       for (const item of batch.items) {
         const log = `${item.number} ${item.epoch}`;
         const after = Math.max(Number(item.prev), heads.get(log) ?? 0);
@@ -110,7 +110,7 @@ export class InboxReceiver {
     const { group, channel, epoch } = item;
     const head = Number(item.head);
     let seq = after;
-    for (let page: InboxItem | Page | undefined = item; seq < head; ) {
+    for (let page: InboxItem | Page | undefined = item; seq < head;) {
       const entries = page ? entriesOf(page).filter((entry) => entry.seq > seq) : [];
       const gone = page ? Math.min(head, Number(page.oldest) - 1, (entries[0]?.seq ?? Number.POSITIVE_INFINITY) - 1) : head;
       if (gone > seq) yield { type: 'gone', group, channel, from: { epoch, seq }, to: { epoch, seq: gone } };

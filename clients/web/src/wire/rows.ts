@@ -159,7 +159,7 @@ export function unpackUpdates(data: Uint8Array, nowS: number): RowUpdate[] {
     const oldest = number();
     const count = number();
     const items: RowUpdate['items'] = [];
-    for (let seq = from; items.length < count; ) {
+    for (let seq = from; items.length < count;) {
       const step = number();
       const word = big();
       seq += step;

@@ -29,7 +29,7 @@ function orientationOnly(exif: Bytes): number[] {
 /** It ends with the first image: phones append further images and videos, which have metadata of their own. */
 function cleanJpeg(data: Bytes): Bytes[] {
   const parts = [data.subarray(0, 2)];
-  for (let offset = 2; ; ) {
+  for (let offset = 2; ;) {
     while (data[offset] === 0xff && data[offset + 1] === 0xff) offset += 1;
     const marker = viewOf(data).getUint16(offset);
     if (marker === 0xffd9) return [...parts, data.subarray(offset, offset + 2)];
@@ -46,7 +46,7 @@ function cleanJpeg(data: Bytes): Bytes[] {
 
 function cleanPng(data: Bytes): Bytes[] {
   const parts = [data.subarray(0, 8)];
-  for (let offset = 8, name = ''; name !== 'IEND'; ) {
+  for (let offset = 8, name = ''; name !== 'IEND';) {
     const end = offset + 12 + viewOf(data).getUint32(offset);
     name = textAt(data, offset + 4, 4);
     if (PNG_CHUNKS.test(name)) parts.push(data.subarray(offset, end));
@@ -64,7 +64,7 @@ function cleanPng(data: Bytes): Bytes[] {
 /** Chunks are blanked in place, so the container's length and flags stay valid. */
 function cleanWebp(data: Bytes): Bytes[] {
   const total = 8 + viewOf(data).getUint32(4, true);
-  for (let offset = 12; offset < total; ) {
+  for (let offset = 12; offset < total;) {
     const [name, length] = [textAt(data, offset, 4), viewOf(data).getUint32(offset + 4, true)];
     const content = data.subarray(offset + 8, offset + 8 + length);
     const retained = name === 'EXIF' ? orientationOnly(content) : [];
