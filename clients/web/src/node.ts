@@ -32,7 +32,9 @@ function trust(ca: string | undefined): tls.SecureContext {
 /** Describes an error, with its remedy. */
 function explain({ message, code = '' }: NodeJS.ErrnoException): string {
   const remedy = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code) ? '; the certificate is not trusted: pass its CA as `ca`' : '';
-  return `the connection failed to open: ${message || code}${remedy}`;
+  // Node suggests `--use-system-ca`, which changes nothing here.
+  const cause = message.replace(/;[^;]*--use-system-ca.*/, '');
+  return `the connection failed to open: ${cause || code}${remedy}`;
 }
 
 platform.webSocket = (url, protocols, ca) => {

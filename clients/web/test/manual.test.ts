@@ -205,6 +205,7 @@ test('Node trusts the CAs of the system or a private one, and exits after close'
   for (const [more, expected] of cases) {
     const output = await run(root, NODE, args, { ...env, ...more });
     assert.match(output, expected);
+    assert.doesNotMatch(output, /--use-system-ca/);
     assertExit(output);
   }
   const connecting = new Program(root, NODE, args, { ...env, URL: await url('ws', silent) });
