@@ -90,7 +90,7 @@ Section: net
 Priority: optional
 Installed-Size: $(du --summarize --block-size 1024 "$root" | cut -f 1)
 Depends: libc6 (>= $libc), libgcc-s1, ca-certificates
-Suggests: python3
+Suggests: python3 (>= 3.15)
 Description: group chat without a member limit
  Core nodes store messages, edges deliver them to clients by QUIC,
  WebTransport and WebSocket.

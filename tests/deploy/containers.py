@@ -21,7 +21,7 @@ import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 ROOT = Path(__file__).resolve().parents[2]
 # The image has only these programs and throng, so that a command which needs another one fails here too.
@@ -29,7 +29,6 @@ PACKAGES = ["bash", "coreutils", "dash", "openssl"]
 HOSTS_BYTES = 32768
 STARTED = time.monotonic()
 Report = dict[str, Any]
-T = TypeVar("T")
 
 
 class Miss(Exception):
@@ -49,7 +48,7 @@ def require(condition: object, otherwise: str) -> None:
         raise Miss(otherwise)
 
 
-def wait_for(what: str, probe: Callable[[], T | None], seconds: float = 120) -> T:
+def wait_for[T](what: str, probe: Callable[[], T | None], seconds: float = 120) -> T:
     deadline = time.monotonic() + seconds
     while not (found := probe()):
         require(time.monotonic() < deadline, f"waited {seconds:.0f} s for {what}")
@@ -124,7 +123,7 @@ class Network:
 class Container:
     """A process that is PID 1 of its own PID and mount namespaces, without capabilities."""
 
-    def __init__(self, host: "Host", network: Network, spec: Spec, home: Path) -> None:
+    def __init__(self, host: Host, network: Network, spec: Spec, home: Path) -> None:
         self.output, pid, root = home / "log", home / "pid", home / "root"
         shutil.copytree(host.dir / "image", root, symlinks=True)
         shared = [Mount(Path(path), path, True) for path in ("/usr/lib", "/usr/lib64") if Path(path).exists()]

@@ -66,7 +66,7 @@ def references(volume: Object) -> list[tuple[str, Object]]:
 class Pod:
     """A pod with one container. `faults` has its restarts, and a stop that was not clean."""
 
-    def __init__(self, cluster: "Cluster", pod: Object) -> None:
+    def __init__(self, cluster: Cluster, pod: Object) -> None:
         self.cluster, self.metadata, self.spec = cluster, pod["metadata"], known("pod", pod["spec"])
         self.name = name = str(self.metadata["name"])
         self.security = known("pod security", self.spec.get("securityContext", {}))
@@ -165,7 +165,7 @@ class Pod:
             connection.request("GET", path)
             response = connection.getresponse()
             return response.read().decode() if 200 <= response.status < 400 else None
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None
         finally:
             connection.close()

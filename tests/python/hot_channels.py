@@ -16,7 +16,7 @@ RECALL = 3
 BURST = 20
 
 
-async def hot_channels(cluster: "Cluster", case: "Case") -> None:
+async def hot_channels(cluster: Cluster, case: Case) -> None:
     """Bob sets both options, and Ann sets none."""
     ann = await case.enter(cluster.connect())
     bob = await case.enter(cluster.connect(1))

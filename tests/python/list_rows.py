@@ -32,7 +32,7 @@ class Row:
     base: int = 0
 
     @classmethod
-    def listed(cls, packed: Fields) -> "Row":
+    def listed(cls, packed: Fields) -> Row:
         """A row of a `List`."""
         row = cls(**{name: packed[name] for name in ("epoch", "oldest", "head", "read", "generation")})
         row.counts = {name: packed.get(name, 0) for name in COUNTS}

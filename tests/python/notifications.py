@@ -43,7 +43,7 @@ class Resolved(NamedTuple):
     until_ms: int = 0
 
     @staticmethod
-    def of(fields: Fields) -> "Resolved":
+    def of(fields: Fields) -> Resolved:
         """The result carried by a `Notifications`, a `ListGroup` or a row's optional part."""
         return Resolved(Level(fields["level"]), Rule(fields["rule"]), int(fields["until_ms"]))
 

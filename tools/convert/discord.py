@@ -1,7 +1,5 @@
 """Converts DiscordChatExporter's JSON files. They have no permissions, so channels are private and without members."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Downloads files. An export's addresses are untrusted, so a download starts only at a host of the service."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """The converters' errors, and their wording for users."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import sqlite3

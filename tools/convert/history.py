@@ -1,7 +1,5 @@
 """What the converters share: safe reading of an export, stable names, and a history file within throng's limits."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Converts RongCloud's hourly message logs. They have no permissions, so channels are private and without members."""
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import hashlib

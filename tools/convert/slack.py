@@ -1,7 +1,5 @@
 """Converts exports of Slack or slackdump, zipped or unpacked, for `throng ctl history import`."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re
@@ -265,7 +263,7 @@ class Slack:
 
         text = SHORT_CODE.sub(with_emoji, LITERAL.sub(stash_literal, text.replace("\0", "")))
         text = re.sub(r"(?<![A-Za-z\d*~])([*~])(?![\s*~])((?:(?!\1).)*)(?<!\s)\1(?![A-Za-z\d])", r"\1\1\2\1\1", text)
-        text = "".join(part + literal for part, literal in zip(text.split("\0"), [*literals, ""]))
+        text = "".join(part + literal for part, literal in zip(text.split("\0"), [*literals, ""], strict=True))
         return text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
 
     def attach(self, file: Json, files: list[Json]) -> str:

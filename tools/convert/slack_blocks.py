@@ -1,7 +1,5 @@
 """Renders Slack's blocks and cards as mrkdwn, the markup of a message's `text`."""
 
-from __future__ import annotations
-
 import html
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Downloads from servers that each test starts on the loopback interface."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import socket

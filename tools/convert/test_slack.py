@@ -1,7 +1,5 @@
 """The Slack converter as a command, and through it the guards and limits that all converters share."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
@@ -111,7 +109,7 @@ class SlackTest(SlackCase):
         self.assertEqual(self.convert(changes, "--all-channels").returncode, 1)
         reasons = ["'id' is missing"] * 2 + ["'ts' is missing", "in the future", "unexpected type", "invalid JSON"]
         self.assertEqual(len(found := self.lines("unreadable.jsonl")), len(reasons))
-        for line, reason in zip(found, reasons):
+        for line, reason in zip(found, reasons, strict=True):
             self.assertIn(reason, line["reason"])
         self.assertEqual(found[2]["input"], {"text": "https://files.example/a"})
         self.assertEqual([line.get("direct") for line in self.lines(list="messages")], [["ann", "bob"]])

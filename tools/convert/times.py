@@ -1,6 +1,4 @@
-"""Parses times in their common spellings. `fromisoformat` accepts few of them, and fewer before Python 3.11."""
-
-from __future__ import annotations
+"""Parses times in their common spellings. `fromisoformat` accepts few of them."""
 
 import argparse
 import re

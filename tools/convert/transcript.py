@@ -1,7 +1,5 @@
 """For exports that are bare transcripts, without members or permissions: access is denied unless a flag grants it."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

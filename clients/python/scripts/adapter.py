@@ -9,14 +9,13 @@ import sys
 from collections.abc import AsyncIterable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import asdict
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 import throng
 from throng import Chat, Client, Entries, Entry, Error, NotLoaded, Position
 
-T = TypeVar("T")
-Json: TypeAlias = dict[str, Any]
-Key: TypeAlias = tuple[str, str]
+type Json = dict[str, Any]
+type Key = tuple[str, str]
 
 FEATURES = "history changes drafts members chat list mentions inbox signals review threads files search"
 
@@ -34,7 +33,7 @@ class App:
     def start(self, work: Coroutine[None, None, None]) -> None:
         self.tasks.append(asyncio.create_task(work))
 
-    def follow(self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
+    def follow[T](self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
         self.start(consume(events, handle))
 
     async def close(self) -> None:
@@ -120,7 +119,7 @@ class App:
                 raise ValueError(f"unknown operation {op}")
 
 
-async def consume(events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
+async def consume[T](events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
     with suppress(Error):
         async for event in events:
             handle(event)

@@ -13,14 +13,12 @@ from dataclasses import asdict, is_dataclass, replace
 from datetime import UTC, datetime, timedelta
 from datetime import time as clock
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from adapter import consume, place, read, review
 
 import throng
 from throng import Chat, Client, Entries, Entry, Error, Gone, Kind, ListedChannel, Mention, Mentions, NotLoaded, Quote
-
-T = TypeVar("T")
 
 KINDS = {
     Kind.MESSAGE: "message",
@@ -230,7 +228,7 @@ class Driver:
         self.follow(client.signals(), signal_event)
         self.follow(client.profile_changes(), lambda change: emit(event="profiles", **asdict(change)))
 
-    def follow(self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
+    def follow[T](self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
         self.tasks.create_task(consume(events, handle))
 
     async def handle(self, request: dict[str, Any]) -> Any:

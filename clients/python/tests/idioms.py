@@ -15,8 +15,8 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from types import NoneType, UnionType
-from typing import Any, TypeVar, Union, cast, get_args, get_origin
+from types import NoneType
+from typing import Any, Union, cast, get_args, get_origin
 
 from throng import (
     Client,
@@ -34,12 +34,10 @@ from throng import (
     Status,
 )
 
-T = TypeVar("T")
-
 edge, ca, ann_token, bob_token, cluster_file = sys.argv[1:]
 
 
-async def cancel_wait(events: AsyncIterator[T]) -> None:
+async def cancel_wait[T](events: AsyncIterator[T]) -> None:
     waiting = asyncio.ensure_future(anext(events))
     await asyncio.sleep(0)
     waiting.cancel()
@@ -211,7 +209,7 @@ async def every_argument_of_every_method_is_checked(ann: Client) -> None:
 
 
 def alternatives(annotation: object) -> tuple[object, ...]:
-    return get_args(annotation) if get_origin(annotation) in (Union, UnionType) else (annotation,)
+    return get_args(annotation) if get_origin(annotation) is Union else (annotation,)
 
 
 async def assert_raises(

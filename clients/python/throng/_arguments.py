@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, time, timedelta
 from operator import index
 from os import PathLike, curdir, fspath
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _native
 from ._convert import ffi
@@ -13,9 +13,6 @@ from ._moderation import ReportReason
 from ._notifications import NotifyLevel, PushedMessage, QuietHours
 from ._pending import LocalFile
 from ._time import MILLISECOND, to_millis
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 def wrong_type(name: str, expected: str, value: object) -> TypeError:
@@ -98,7 +95,7 @@ def native_millis(name: str, duration: int | timedelta) -> int:
     return duration // MILLISECOND
 
 
-def native_list(name: str, items: Iterable[T], expected: str, convert: Callable[[str, T], R]) -> list[R]:
+def native_list[T, R](name: str, items: Iterable[T], expected: str, convert: Callable[[str, T], R]) -> list[R]:
     # A type checker accepts these, and each of their letters or bytes would become an item.
     if isinstance(items, str | bytes | bytearray):
         raise wrong_type(name, expected, items)

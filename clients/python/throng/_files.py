@@ -178,7 +178,7 @@ async def _run(method: str, url: str, headers: dict[str, str], file: BinaryIO, r
 
 def _transfer(
     method: str, url: str, headers: dict[str, str], file: BinaryIO, on_connect: Callable[[socket], None]
-) -> Generator[tuple[int, int], None, None]:
+) -> Generator[tuple[int, int]]:
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https"):
         raise OSError("the URL is not HTTP")

@@ -22,7 +22,7 @@ class LocalFile:
     width: int = 0
     height: int = 0
     duration_ms: int = 0
-    thumbnail: "LocalFile | None" = None
+    thumbnail: LocalFile | None = None
     """A small picture of the file. Only its `path` and `media_type` are used."""
 
 

@@ -1,7 +1,7 @@
 """Async iterators over live data. Cancelling a wait loses no event."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from . import _convert, _native
 from ._arguments import native_gap, native_number, native_position
@@ -10,8 +10,6 @@ from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Position, Row
 from ._pending import ChatItem, ChatSplice
 from ._presence import Audience
-
-T = TypeVar("T")
 
 #: The default bound of the messages in a view.
 WINDOW = 1000
@@ -72,7 +70,7 @@ class Entries:
         await self.close()
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """Signals, profile changes or the events of an inbox. Iterate with `async for`.
 
     Iteration ends when the stream or the client is closed. `with` closes it on exit.

@@ -17,7 +17,7 @@ def to_millis(time: datetime) -> int:
     """A naive time is local time, as in the standard library."""
     try:
         aware = time if time.tzinfo else time.astimezone()
-    except (OverflowError, OSError, ValueError):
+    except OverflowError, OSError, ValueError:
         # The system has no time zone for `datetime.min` and `datetime.max`, where the offset does not matter.
         aware = time.replace(tzinfo=UTC)
     return max(0, (aware - _EPOCH) // MILLISECOND)

@@ -14,13 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from .providers import require_loopback
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 # The time that a start or a change of state may take on a busy machine.
 PATIENCE_S = 120.0
@@ -29,7 +28,7 @@ CONNECTIONS = 64
 MEMBERS_PER_REQUEST = 500
 
 
-def until(what: str, probe: Callable[[], T | None], seconds: float = PATIENCE_S) -> T:
+def until[T](what: str, probe: Callable[[], T | None], seconds: float = PATIENCE_S) -> T:
     """Polls until `probe` returns a true value, and returns it."""
     deadline, pause = time.monotonic() + seconds, 0.02
     while not (value := probe()):
@@ -126,7 +125,7 @@ class Cluster:
                 connection.request(method, f"/v1/{path}", json.dumps(body or {}).encode(), headers)
                 response = connection.getresponse()
                 result = response.status, response.read()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 connection.close()
                 self._require_running()
                 return None
