@@ -40,7 +40,8 @@ python)
 kotlin)
     build=$target/tmp/kotlin
     mvn --quiet --batch-mode --file "$clients/kotlin" -Dthrong.build="$build" -Dthrong.library="$library" -Dthrong.bindgen="$bindgen" -DskipTests package
-    adapter=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$build/test-classes:$build/classes:$build/libraries/*" throng.adapter.AdapterKt)
+    adapter=(java --enable-native-access=ALL-UNNAMED -XX:+UseSerialGC -XX:TieredStopAtLevel=1
+        -cp "$build/test-classes:$build/classes:$build/libraries/*" throng.adapter.AdapterKt)
     ;;
 swift)
     export CARGO_TARGET_DIR=$target

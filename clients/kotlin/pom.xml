@@ -15,7 +15,7 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <kotlin.version>2.2.21</kotlin.version>
+    <kotlin.version>2.4.21</kotlin.version>
     <!-- It would outlive Maven, and keep waiting whoever reads what Maven says. -->
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <!-- Where everything is built. -->
@@ -24,6 +24,19 @@
     <throng.library />
     <throng.bindgen />
   </properties>
+
+  <dependencyManagement>
+    <dependencies>
+      <!-- kotlin-test-junit5 would select older parts of JUnit. -->
+      <dependency>
+        <groupId>org.junit</groupId>
+        <artifactId>junit-bom</artifactId>
+        <version>6.1.3</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
 
   <dependencies>
     <dependency>
@@ -34,13 +47,13 @@
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-coroutines-core</artifactId>
-      <version>1.10.2</version>
+      <version>1.11.0</version>
     </dependency>
-    <!-- From 5.17 on it runs on Android with pages of 16 KB. -->
+    <!-- It must support Android 8, and Android's pages of 16 KB, which it does from 5.17 on. -->
     <dependency>
       <groupId>net.java.dev.jna</groupId>
       <artifactId>jna</artifactId>
-      <version>5.18.1</version>
+      <version>5.19.1</version>
     </dependency>
 
     <dependency>
@@ -52,13 +65,12 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.13.4</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-serialization-json-jvm</artifactId>
-      <version>1.9.0</version>
+      <version>1.13.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -70,9 +82,25 @@
     </resources>
     <plugins>
       <plugin>
+        <groupId>org.apache.maven.plugins</groupId>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion><version>25</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.6.4</version>
+        <version>3.7.0</version>
         <executions>
           <execution>
             <id>native</id>
@@ -106,6 +134,10 @@
                 <sourceDir>${project.basedir}/src/main/kotlin</sourceDir>
                 <sourceDir>${throng.build}/bindings</sourceDir>
               </sourceDirs>
+              <!-- Android 8 runs the same classes, so they keep the bytecode of Java 11. They also see only its API: with a newer one,
+                   calls such as `removeLast()` bind to methods of `java.util.List` that older Android lacks. -->
+              <jvmTarget>11</jvmTarget>
+              <args><arg>-Xjdk-release=11</arg></args>
             </configuration>
           </execution>
           <execution>
@@ -119,25 +151,25 @@
                 <!-- The program of the library's page, when the tests of the workspace run. -->
                 <sourceDir>${throng.build}/page</sourceDir>
               </sourceDirs>
-              <jvmTarget>17</jvmTarget>
+              <jvmTarget>25</jvmTarget>
             </configuration>
           </execution>
         </executions>
-        <configuration>
-          <jvmTarget>11</jvmTarget>
-        </configuration>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
-        <configuration><trimStackTrace>false</trimStackTrace></configuration>
+        <version>3.6.1</version>
+        <configuration>
+          <argLine>--enable-native-access=ALL-UNNAMED</argLine>
+          <trimStackTrace>false</trimStackTrace>
+        </configuration>
       </plugin>
       <plugin>
         <!-- For observer.sh. -->
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>package</phase>
@@ -161,7 +193,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <manifestEntries><Automatic-Module-Name>throng</Automatic-Module-Name></manifestEntries>

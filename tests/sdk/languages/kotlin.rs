@@ -46,6 +46,7 @@ fn java(main: &str) -> Command {
     let classes =
         ["test-classes", "classes", "libraries/*"].map(|part| BUILD.join(part).display().to_string());
     let mut java = Command::new("java");
+    java.arg("--enable-native-access=ALL-UNNAMED");
     java.args(SHORT_RUN).args(["-cp", &classes.join(":"), main]);
     java
 }

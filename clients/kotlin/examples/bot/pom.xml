@@ -9,7 +9,7 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <kotlin.compiler.jvmTarget>11</kotlin.compiler.jvmTarget>
+    <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <!-- Built by `mvn -f clients/kotlin package`. Outside the checkout, give the path of your copy. -->
     <throng.jar>${project.basedir}/../../target/throng-0.2.0.jar</throng.jar>
@@ -25,7 +25,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-serialization-json-jvm</artifactId>
-      <version>1.9.0</version>
+      <version>1.13.0</version>
     </dependency>
   </dependencies>
 
@@ -35,7 +35,7 @@
       <plugin>
         <!-- Installs the SDK before Maven resolves it. Without the jar the build fails, instead of searching Maven Central. -->
         <artifactId>maven-install-plugin</artifactId>
-        <version>3.1.4</version>
+        <version>3.2.0</version>
         <executions>
           <execution>
             <phase>validate</phase>
@@ -47,7 +47,7 @@
       <plugin>
         <groupId>org.jetbrains.kotlin</groupId>
         <artifactId>kotlin-maven-plugin</artifactId>
-        <version>2.2.21</version>
+        <version>2.4.21</version>
         <executions>
           <execution>
             <phase>compile</phase>
@@ -58,7 +58,7 @@
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.6.4</version>
+        <version>3.7.0</version>
         <configuration><mainClass>bot.BotKt</mainClass></configuration>
       </plugin>
     </plugins>
