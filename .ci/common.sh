@@ -55,35 +55,45 @@ from_debian() {
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
 }
 
+# at_least VERSION COMMAND...: fails unless the first version number that the command prints is that one or a later one.
+at_least() {
+    local found
+    found=$("${@:2}" | grep -oE '[0-9]+(\.[0-9]+)*\b' | sed -n 1p) || true
+    if ! printf '%s\n' "$1" "$found" | sort --version-sort --check=quiet; then
+        echo "install $2 $1 or later: PATH has ${found:-none}" >&2
+        return 1
+    fi
+    echo "$2 $found"
+}
+
 # The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
 # Python for the client written from the specification, valgrind for the counted instructions, curl
 # for the Server API, the languages in which docs/backend/tokens.md signs tokens, two browsers for the
 # TypeScript SDK, Java with Maven for the Kotlin library, and Swift.
 tools() {
+    # Debian's packages of these are too old.
+    at_least 16 cc -dumpversion
+    at_least 16 c++ -dumpversion
+    at_least 4.4 cmake --version
+    at_least 3.15 python3 --version
+    at_least 1.27 go version
+    at_least 25 java --version
+    at_least 3.10 mvn --batch-mode --version
     local missing=()
-    command -v cc >/dev/null || missing+=(gcc)
-    command -v c++ >/dev/null || missing+=(g++)
-    command -v cmake >/dev/null || missing+=(cmake)
     command -v make >/dev/null || missing+=(make)
     command -v valgrind >/dev/null || missing+=(valgrind)
     command -v git >/dev/null || missing+=(git)
     command -v shellcheck >/dev/null || missing+=(shellcheck)
     command -v curl >/dev/null || missing+=(curl)
     command -v node >/dev/null || missing+=(nodejs)
-    command -v go >/dev/null || missing+=(golang-go)
     command -v npm >/dev/null || missing+=(npm)
     command -v php >/dev/null || missing+=(php-cli)
     command -v chromium >/dev/null || missing+=(chromium)
     command -v firefox-esr >/dev/null || missing+=(firefox-esr)
-    command -v java >/dev/null || missing+=(default-jdk-headless)
-    command -v mvn >/dev/null || missing+=(maven)
     command -v swift >/dev/null || command -v debootstrap >/dev/null || missing+=(debootstrap)
-    python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3 python3-venv python3-pip)
     [ ${#missing[@]} = 0 ] || from_debian "${missing[@]}"
     command -v swift >/dev/null || .ci/swift-root install
     cargo --version
-    cmake --version | head -n 1
-    python3 --version
 }
 
 # The process tests keep many sockets open; the usual soft limit of 1024 is below their need.

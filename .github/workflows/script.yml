@@ -31,6 +31,19 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - name: Install the toolchains that are too old in Debian 12
+        # The sysroot's glibc must not be newer than Debian's. conda-forge's Maven only fetches the required one.
+        run: |
+          micromamba create --quiet --yes --prefix /opt/toolchains --override-channels --channel conda-forge \
+            gcc=16 gxx=16 sysroot_linux-64=2.34 cmake=4.4 python=3.15 openjdk=25 maven nodejs=26
+          PATH=/opt/toolchains/bin:$PATH mvn --quiet --batch-mode dependency:copy \
+            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt
+          tar --extract --file /opt/apache-maven-3.10.3-bin.tar.gz --directory /opt
+          printf '%s\n' /opt/toolchains/bin /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
