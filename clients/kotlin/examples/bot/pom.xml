@@ -33,7 +33,7 @@
     <sourceDirectory>src/main/kotlin</sourceDirectory>
     <plugins>
       <plugin>
-        <!-- Installs the SDK before Maven resolves it. Without the jar the build fails, instead of searching Maven Central. -->
+        <!-- `mvn validate` installs the SDK, or fails without the jar. Run it first, or Maven searches Maven Central. -->
         <artifactId>maven-install-plugin</artifactId>
         <version>3.2.0</version>
         <executions>
