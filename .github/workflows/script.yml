@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 300
     container:
       # The pinned toolchain. The scripts install Debian 12's packages, and build-budget.json names this compiler.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create network and mount namespaces.
       options: --privileged --shm-size 2g
     steps:

@@ -364,8 +364,6 @@ pub fn hex(bytes: &[u8]) -> String {
 /// Decodes base16, and ignores other characters.
 pub fn unhex(text: &str) -> Vec<u8> {
     let digits: Vec<u32> = text.chars().filter_map(|digit| digit.to_digit(16)).collect();
-    digits
-        .chunks_exact(2)
-        .map(|pair| (pair[0] * 16 + pair[1]) as u8)
-        .collect()
+    let (pairs, _) = digits.as_chunks();
+    pairs.iter().map(|[high, low]| (high * 16 + low) as u8).collect()
 }

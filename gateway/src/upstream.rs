@@ -27,7 +27,7 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicI64, AtomicU16, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use rand::Rng;
+use rand::RngExt;
 use throng_protocol::cluster::{
     Anchor, ChannelInfo, ChannelRequest, Direction, EntryRange, Grant, Page, PeerId, Refusal, Reply, Request,
     Rpc,

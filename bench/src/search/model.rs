@@ -1,6 +1,6 @@
 //! The history as the acks describe it, random queries, and the naive scan that answers them.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_client::{ChannelNumber, Position, Seq, Ts};
 

@@ -1,6 +1,6 @@
 //! Generated English and Chinese, and the naive tokenizer for it.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 /// The words of each language.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserNumber};
 use throng_protocol::model::{Change, GrantClaims, MessageOptions, StoredOptions};
 use throng_state::Command;

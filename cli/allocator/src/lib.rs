@@ -17,17 +17,11 @@ const PURGE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a new process may take transparent huge pages: the time in which a node starts its shards and connects to its peers.
 const HUGE_PAGES_TIME: Duration = Duration::from_secs(2);
 
-// SAFETY: this is the signature in mimalloc.h. The function has no preconditions, and any thread may call it.
-#[expect(unsafe_code, reason = "the mimalloc crate does not wrap this function")]
-unsafe extern "C" {
-    safe fn mi_collect(force: bool);
-}
-
 /// Sets up huge pages, and keeps the resident memory of a long-running process close to its live heap. A failure costs only memory
 /// or speed.
 pub fn tune() {
     let purger = thread::Builder::new().name("throng-purge".to_owned()).spawn(|| {
-        // `mi_collect` does nothing on a thread that has never allocated.
+        // `collect` does nothing on a thread that has never allocated.
         drop(std::hint::black_box(Box::new(0_u8)));
         // An unoptimised build has several times as much code.
         #[cfg(target_os = "linux")]
@@ -41,7 +35,7 @@ pub fn tune() {
         let _ = rustix::thread::disable_transparent_huge_pages(true);
         loop {
             thread::sleep(PURGE_INTERVAL);
-            mi_collect(true);
+            mimalloc::collect(true);
         }
     });
     if let Err(error) = purger {

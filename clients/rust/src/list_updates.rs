@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use throng_protocol::channel_list::{ChannelList, Refresh};
 use throng_protocol::limits::LIST_GROUPS_MAX;
 use throng_protocol::message::{ChannelName, ListNews as News, ListRead};

@@ -121,7 +121,7 @@ pub fn load_meta(connection: &Connection, name: &str) -> Result<Option<Vec<u8>>>
 }
 
 pub fn save_list(connection: &Connection, list: &ChannelList) -> Result<()> {
-    save_meta(connection, "list", &postcard::to_allocvec(list).map_err(failed)?)
+    save_meta(connection, "list", &postcard::to_vec(list).map_err(failed)?)
 }
 
 /// Loads the cached channel list; empty if there is none.

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{
     AnnotatedPage, AnnotationMap, Annotations, ChannelId, ChannelNumber, ClientMessageId, Draft, Entry,
     EntryKind, Epoch, GroupId, Hole, LocalStore as _, Page, Place, Position, Seq, StaleRange, StoredSend,
@@ -243,7 +243,7 @@ fn an_older_page_does_not_claim_the_changes_that_came_after_it() {
     for from in (1..2_000).step_by(100) {
         let entries = (from..from + 100).map(|seq| log.entry(seq, seq)).collect();
         let page = page(from - 1, Seq(from + 99), entries);
-        store.save_page(&group, &channel, page.clone()).expect("saved");
+        store.save_page(&group, &channel, page).expect("saved");
     }
     let mut timeline = Timeline::default();
     for before in [0, 101] {
@@ -330,7 +330,7 @@ fn a_channel_caches_only_its_newest_entries_of_the_current_epoch() {
             .map(|seq| blank(seq, EntryKind::Message))
             .collect();
         let page = page(from - 1, Seq(from + 511), entries);
-        store.save_page(&group, &channel, page.clone()).expect("saved");
+        store.save_page(&group, &channel, page).expect("saved");
     }
     let kept = all(&store).messages().count() as u32;
     assert!((ENTRIES_MAX..ENTRIES_MAX + 512).contains(&kept), "{kept}");

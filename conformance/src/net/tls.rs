@@ -7,13 +7,21 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose,
 };
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use time::{Duration, OffsetDateTime};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
+
+#[expect(
+    deprecated,
+    reason = "ring is the one provider, although it has no post-quantum key exchange"
+)]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| authority().expect("the parameters are valid"));
 
@@ -44,7 +52,7 @@ pub fn client(ca_pem: &str) -> Result<ClientConfig> {
         roots.add(certificate.context("the CA file is not PEM")?)?;
     }
     ensure!(!roots.is_empty(), "found no CA certificate");
-    Ok(ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    Ok(ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth())
@@ -68,7 +76,7 @@ pub(super) fn server(certificate: Certificate) -> Result<(ServerConfig, Vec<u8>)
         _ => params.signed_by(&key, &AUTHORITY)?,
     };
     let hash = ring::digest::digest(&ring::digest::SHA256, leaf.der());
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(

@@ -53,7 +53,6 @@ pub(super) async fn connect(socket: Box<dyn Socket>, url: &Url, dial: &Dial) -> 
 
 pub(super) async fn accept(socket: Box<dyn Socket>) -> Result<Connection> {
     let mut is_offered = false;
-    #[expect(clippy::result_large_err, reason = "the type is that of the library")]
     let negotiate = |request: &Request, mut response: Response| {
         let headers = request.headers().get_all(SUBPROTOCOL_HEADER);
         let mut names = headers

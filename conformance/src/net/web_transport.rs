@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use quinn::{RecvStream, SendStream};
 use url::Url;
+use web_transport_proto::http::StatusCode;
 use web_transport_proto::{
     Capsule, ConnectRequest, ConnectResponse, Frame, Http3CapsuleReader, Settings, VarInt,
 };
@@ -48,7 +49,7 @@ pub(super) async fn accept(link: &quinn::Connection) -> Result<Session> {
     send_settings(link).await?;
     let (mut send, mut recv) = link.accept_bi().await?;
     ConnectRequest::read(&mut recv).await?;
-    ConnectResponse::OK.write(&mut send).await?;
+    ConnectResponse::new(StatusCode::OK).write(&mut send).await?;
     Ok((send, recv))
 }
 

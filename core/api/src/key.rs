@@ -4,7 +4,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rand::RngCore as _;
+use rand::Rng as _;
 use ring::digest;
 use throng_protocol::cluster::ApiKey;
 use throng_protocol::ids::AppId;

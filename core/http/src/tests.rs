@@ -51,6 +51,10 @@ impl Server {
         let ca_file = NamedTempFile::new().unwrap();
         std::fs::write(&ca_file, identity.cert.pem()).unwrap();
         let key = identity.signing_key.serialize_der().try_into().unwrap();
+        #[expect(
+            deprecated,
+            reason = "ring is the one provider, although it has no post-quantum key exchange"
+        )]
         let mut config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
             .with_protocol_versions(&[version])
             .unwrap()

@@ -96,7 +96,7 @@ impl Effects {
     /// Writes a record.
     pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, record: &impl Record) {
         self.effects.push(Effect::Put {
-            key: Key::from_slice(key.as_ref()),
+            key: Key::from(key.as_ref()),
             value: record.encode(self.level),
         });
     }
@@ -104,7 +104,7 @@ impl Effects {
     /// Removes a record.
     pub(crate) fn delete(&mut self, key: impl AsRef<[u8]>) {
         self.effects.push(Effect::Delete {
-            key: Key::from_slice(key.as_ref()),
+            key: Key::from(key.as_ref()),
         });
     }
 

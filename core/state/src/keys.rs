@@ -47,7 +47,7 @@ pub use schema::{of_channel, of_group};
 pub use tables::*;
 
 /// The key of a record. The keys that a plain message writes fit inline, so comparing them needs no pointer chasing.
-pub type Key = SmallVec<[u8; 36]>;
+pub type Key = SmallVec<u8, 36>;
 
 /// The kinds of records that are counted in reports for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +81,7 @@ mod tests {
 
     /// Converts the bounds of a range to keys.
     fn range((from, to): (Bytes, Bytes)) -> (Key, Key) {
-        (Key::from_slice(&from), Key::from_slice(&to))
+        (Key::from(&from[..]), Key::from(&to[..]))
     }
 
     #[test]

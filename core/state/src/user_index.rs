@@ -149,7 +149,7 @@ fn is_new(key: &[u8], index: u64) -> bool {
 }
 
 /// The sender, the targets and the mentioned users. An anonymized sender stays, because its erasure may be extended to messages.
-fn entry_users(entry: &EntryRecord) -> SmallVec<[UserRef; 1]> {
+fn entry_users(entry: &EntryRecord) -> SmallVec<UserRef, 1> {
     let mut users = SmallVec::new();
     users.extend(Some(UserRef::Number(entry.sender_number)).filter(|user| *user != APP));
     if let Some(options) = &entry.qualities {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use throng_core::{CoreNode, CoreParts, CoreSettings, Progress, SystemClock};
 use throng_protocol::cluster::{
     ChannelInfo, ErasureNotice, ErasurePhase, ErasureRequest, Grant, PeerId, SnapshotProgress,

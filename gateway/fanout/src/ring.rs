@@ -252,7 +252,7 @@ impl Ring {
             && slot.targeted.is_none()
         {
             return Some((
-                Frames::from_buf([copies.get_or_copy(slot.seq, &slot.frame, &self.meter)]),
+                Frames::inline([copies.get_or_copy(slot.seq, &slot.frame, &self.meter)]),
                 slot.seq,
             ));
         }

@@ -55,7 +55,7 @@ pub enum SubscribeError {
 }
 
 /// Frames in delivery order. A session that keeps up takes one at a time, which needs no allocation.
-pub type Frames = SmallVec<[Bytes; 1]>;
+pub type Frames = SmallVec<Bytes, 1>;
 
 /// Frames for one session.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -117,7 +117,7 @@ impl RateLimits {
 
     /// Polls the policies and reports refusals until dropped. While the meta shard is unreachable, the last ones stay in force.
     pub async fn poll_policies(&self, auth: &Auth) {
-        for round in 0_u64.. {
+        for round in 0..u64::MAX {
             let mut next = self.upstream.next_poll(POLICY_POLL);
             for page in self.in_use(auth).chunks(APPS_PAGE_MAX) {
                 match self.poll(page, Deadline::start()).await {

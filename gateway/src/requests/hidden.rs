@@ -66,7 +66,7 @@ impl Requests {
             async { Ok::<_, Rejection>(self.call_session_shard_once(&speculative, deadline).await) };
         let end = self.page(&info, PageQuery::newest(), &mut granted, deadline);
         let (Page { epoch, .. }, speculative) = tokio::try_join!(end, speculative)?;
-        let speculative = Some(speculative).filter(|_| epoch == cached_epoch);
+        let speculative = (epoch == cached_epoch).then_some(speculative);
         let request = |grant| request(grant, epoch);
         let (seqs, more) = self
             .call_with_renewal(&mut granted, &info, request, speculative, deadline)

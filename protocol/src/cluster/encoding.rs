@@ -40,6 +40,7 @@ use serde_with::ser::SerializeAsWrap;
 use crate::model::ClusterVersion;
 use crate::util::compact;
 
+pub use de::Error;
 pub use message::{Annotations, Change, Mentions, MessageOptions, Quote, ReaderOptions};
 pub use model::*;
 pub use serde_with::{As, Same};
@@ -52,14 +53,14 @@ pub(crate) use since::with_fallback;
 pub fn encode<T: Serialize + ?Sized>(prefix: &[u8], value: &T, level: ClusterVersion) -> Bytes {
     let mut encoder = ser::Encoder::new(compact::Buffer::new(prefix), level);
     value.serialize(&mut encoder).expect(compact::INFALLIBLE);
-    encoder.into_buffer().freeze()
+    encoder.finish().expect(compact::INFALLIBLE)
 }
 
 /// Decodes a value that was encoded at `level`. Returns it with the remaining bytes.
 pub fn decode<'a, T: Deserialize<'a>>(
     bytes: &'a [u8],
     level: ClusterVersion,
-) -> postcard::Result<(T, &'a [u8])> {
+) -> Result<(T, &'a [u8]), Error> {
     let mut decoder = de::Decoder::new(bytes, level);
     let value = T::deserialize(&mut decoder)?;
     Ok((value, decoder.remainder()?))

@@ -173,8 +173,8 @@ impl Cursor {
 
     fn text(&self) -> String {
         let bytes = match self.recovered {
-            None => postcard::to_stdvec(&(VERSION, &self.sources)),
-            Some(incarnation) => postcard::to_stdvec(&(RECOVERED_VERSION, incarnation, &self.sources)),
+            None => postcard::to_vec(&(VERSION, &self.sources)),
+            Some(incarnation) => postcard::to_vec(&(RECOVERED_VERSION, incarnation, &self.sources)),
         };
         let bytes =
             bytes.expect("invariant: a cursor holds no sequences of unknown length, and the buffer grows");

@@ -1,5 +1,7 @@
 //! Unversioned postcard encoding into right-sized [`Bytes`]. [`encoding`](crate::encoding) has the versioned one.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -29,7 +31,7 @@ impl Buffer {
 
     /// Copies a short result, so that it does not retain the initial capacity.
     #[inline]
-    pub fn freeze(self) -> Bytes {
+    fn freeze(self) -> Bytes {
         if self.0.len() > INITIAL_CAPACITY {
             Bytes::from(self.0)
         } else {
@@ -40,19 +42,17 @@ impl Buffer {
 
 impl Flavor for Buffer {
     type Output = Bytes;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        // Most numbers have one byte, which is not worth a call of `memcpy`.
-        if let [byte] = bytes {
-            return self.try_push(*byte);
-        }
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if bytes.len() > self.0.capacity() - self.0.len() {
             // After an exact fit, the next field would copy a large body into a buffer of twice its size.
             self.0.reserve(bytes.len() + INITIAL_CAPACITY);
@@ -61,7 +61,7 @@ impl Flavor for Buffer {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Bytes> {
+    fn finalize(self) -> Result<Bytes, Infallible> {
         Ok(self.freeze())
     }
 }
@@ -86,7 +86,7 @@ mod tests {
             10 * INITIAL_CAPACITY,
         ] {
             let value = (7_u64, vec![9_u8; length]);
-            let expected = [&[1, 2][..], &postcard::to_stdvec(&value).unwrap()].concat();
+            let expected = [&[1, 2][..], &postcard::to_vec(&value).unwrap()].concat();
             assert_eq!(write(&[1, 2], &value), expected, "{length}");
         }
     }

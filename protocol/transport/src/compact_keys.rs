@@ -57,7 +57,7 @@ static SUITES: LazyLock<Vec<Tls13CipherSuite>> = LazyLock::new(|| {
 pub(crate) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: SUITES.iter().map(SupportedCipherSuite::Tls13).collect(),
-        ..rustls::crypto::ring::default_provider()
+        ..crate::tls::ring_provider()
     }
 }
 

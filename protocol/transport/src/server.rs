@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use rand::RngCore;
+use rand::Rng;
 use ring::hkdf;
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::EdgeId;

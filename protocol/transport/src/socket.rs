@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{ConnectionId, ConnectionIdGenerator, EndpointConfig};
-use rand::RngCore;
+use rand::Rng;
 use ring::hmac;
 use socket2::{Domain, Protocol, Socket, Type};
 

@@ -228,11 +228,21 @@ fn any_client_builder(provider: Arc<CryptoProvider>, versions: Versions) -> Resu
         .map_err(config_error)
 }
 
+/// The cryptography of every connection.
+#[doc(hidden)]
+#[expect(
+    deprecated,
+    reason = "ring is the one provider, although it has no post-quantum key exchange"
+)]
+pub fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The provider for clients without a certificate. It has no signing code, which keeps the library for phones small.
 pub(crate) fn keyless() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         key_provider: &Keyless,
-        ..rustls::crypto::ring::default_provider()
+        ..ring_provider()
     })
 }
 

@@ -23,7 +23,7 @@ use quinn_proto::crypto::{
 };
 use quinn_proto::transport_parameters::TransportParameters;
 use quinn_proto::{ConnectionId, Side, TransportError, TransportErrorCode};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rustls::quic::{KeyChange, PacketKeySet, Secrets, ServerConnection, Version};
 
 #[cfg(any(test, feature = "bare"))]
@@ -209,6 +209,10 @@ impl crypto::Session for TlsSession {
         self.tls().is_some_and(|tls| tls.is_handshaking())
     }
 
+    #[expect(
+        deprecated,
+        reason = "quinn does not pass the packet number space that the replacement needs"
+    )]
     fn read_handshake(&mut self, buf: &[u8]) -> Result<bool, TransportError> {
         let Phase::Handshake { tls, .. } = &mut self.phase else {
             return Err(TransportError {
@@ -473,6 +477,7 @@ mod tests {
                 moved = true;
             }
             if !response.is_empty() {
+                #[expect(deprecated, reason = "as in quinn")]
                 client.read_hs(&response).unwrap();
                 moved = true;
             }

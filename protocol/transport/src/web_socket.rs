@@ -189,7 +189,6 @@ async fn upgrade(
 ) -> Result<Arc<dyn Link>, HandshakeError> {
     let http = |error: &dyn ToString| HandshakeError::Http(error.to_string());
     let mut origin = None;
-    #[expect(clippy::result_large_err, reason = "the type is that of the library")]
     let on_request = |request: &Request, response: Response| {
         let headers = request.headers();
         origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
@@ -215,7 +214,6 @@ async fn upgrade(
 }
 
 /// Selects the subprotocol, or refuses with a 400 response that names it.
-#[expect(clippy::result_large_err, reason = "the type is that of the library")]
 fn select_subprotocol(
     offered: Option<&HeaderValue>,
     mut response: Response,

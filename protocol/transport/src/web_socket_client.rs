@@ -240,14 +240,12 @@ mod tests {
     use crate::{ClientEndpoint, Trust, tls};
 
     #[tokio::test]
-    #[expect(clippy::result_large_err, reason = "the signature of tungstenite's callback")]
     async fn a_web_socket_opens_through_a_proxy_and_tls_1_2_and_is_released_without_the_peers_help() {
         let dir = tempfile::tempdir().unwrap();
         let files = DevCa::open(dir.path()).unwrap().server("edge", &[]).unwrap();
         let chain = tls::load_certificates(&files.cert);
         let key = PrivateKeyDer::from_pem_file(&files.key);
-        let config =
-            rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let config = rustls::ServerConfig::builder_with_provider(tls::ring_provider().into());
         let config = config.with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
         let config = config
             .with_no_client_auth()

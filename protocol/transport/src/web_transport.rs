@@ -21,6 +21,7 @@ use throng_protocol::code::Code;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Duration, timeout};
+use web_transport_proto::http::StatusCode;
 use web_transport_proto::{
     Capsule, CapsuleError, ConnectError, ConnectRequest, ConnectResponse, Frame, Settings, VarInt,
 };
@@ -71,7 +72,9 @@ pub(crate) async fn accept(link: Arc<dyn Link>, origins: &Origins) -> Result<Arc
     let (mut connect, mut capsules) = link.accept_bi().await?;
     let (request, rest) = read_request(&mut *capsules).await?;
     let mut response = Vec::new();
-    ConnectResponse::OK.encode(&mut response).map_err(http_error)?;
+    ConnectResponse::new(StatusCode::OK)
+        .encode(&mut response)
+        .map_err(http_error)?;
     write(&mut *connect, &response).await?;
     let ended = watch::Sender::new(None);
     let capsule_reader = tokio::spawn(read_capsules(capsules, rest, ended.clone())).abort_handle();

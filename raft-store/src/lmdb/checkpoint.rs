@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use heed::{Env, RwTxn, WithoutTls};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use throng_protocol::model::ClusterVersion;
 
 use super::pages::residency::PageMap;
@@ -319,9 +319,9 @@ impl Disk {
         } else {
             None
         };
-        let mut wal = self.wal.lock();
-        let (Some(removed), Some(OpenWal { wal, last, .. })) = (removed, &mut *wal) else {
-            drop(wal);
+        let mut open = self.wal.lock();
+        let (Some(removed), Some(OpenWal { wal, last, .. })) = (removed, &mut *open) else {
+            drop(open);
             return self.write_through(ops);
         };
         let written = wal.write(*last + 1, ops);
@@ -335,6 +335,9 @@ impl Disk {
         progress.retention.on_write(bytes);
         progress.bytes += bytes;
         self.wake_checkpointer(&mut progress);
+        drop(progress);
+        // A busy writer holds this lock nearly all the time, and would starve the checkpointer.
+        MutexGuard::unlock_fair(open);
         Ok(())
     }
 
@@ -514,7 +517,7 @@ impl Disk {
         let before = position.clone();
         position.lsn = copied;
         position.purges.retain(|purge| purge.lsn > copied);
-        self.commit(Some(&position).filter(|_| retains), |txn, sizes| {
+        self.commit(retains.then_some(&position), |txn, sizes| {
             self.prefetch_deleted(&mut late_ops());
             packing::apply(&self.tables, txn, sizes, &Vec::from_iter(late_ops()))?;
             self.copy_log(txn, sizes, None, &before, copied)

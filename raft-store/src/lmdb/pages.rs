@@ -272,14 +272,12 @@ impl<'a> Walk<'a> {
             }
             Value::Tree(_) => return Err(Corruption::new(page, "expected a free list, found a table")),
         };
-        let mut numbers = value.chunks_exact(size_of::<u64>());
-        let count = numbers.next().and_then(layout::number);
-        let count = count.and_then(|count| usize::try_from(count).ok());
+        let mut numbers = value.as_chunks().0.iter().copied().map(u64::from_ne_bytes);
+        let count = numbers.next().and_then(|count| usize::try_from(count).ok());
         let Some(count) = count.filter(|count| *count <= numbers.len()) else {
             return Err(Corruption::new(page, "its free list is truncated"));
         };
-        let mut free = numbers.take(count).filter_map(layout::number);
-        free.try_for_each(|free| self.mark(free, 1))
+        numbers.take(count).try_for_each(|free| self.mark(free, 1))
     }
 
     /// Reads a value from overflow pages. There may be more pages than it needs, if it replaced a longer value.

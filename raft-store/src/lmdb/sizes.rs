@@ -69,7 +69,7 @@ impl SizesAt {
 
     /// Overwrites the start of the file with a length and a checksummed record. An error only costs another count.
     fn write(&self, file: &File) {
-        let sealed = record::seal(FILE.as_bytes(), &postcard::to_allocvec(self).unwrap_or_default());
+        let sealed = record::seal(FILE.as_bytes(), &postcard::to_vec(self).unwrap_or_default());
         let length = (sealed.len() as u64).to_be_bytes();
         let _ = file.write_all_at(&[&length[..], &sealed[..]].concat(), 0);
     }

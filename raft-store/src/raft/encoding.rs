@@ -20,8 +20,8 @@ use crate::raft::types::{Applied, LogId, SnapshotMeta, StoredMembership, Vote, l
 #[error("{0}")]
 pub(crate) struct DecodeError(pub String);
 
-impl From<postcard::Error> for DecodeError {
-    fn from(error: postcard::Error) -> Self {
+impl From<throng_protocol::encoding::Error> for DecodeError {
+    fn from(error: throng_protocol::encoding::Error) -> Self {
         Self(error.to_string())
     }
 }

@@ -31,7 +31,7 @@ const VALUE_BYTES_MAX: usize = 1_024;
 pub(crate) const KEY_NUMBER_BYTES: usize = size_of::<u64>();
 
 /// A cached value. The ones that most messages read fit inline, without a heap allocation.
-type Value = SmallVec<[u8; 64]>;
+type Value = SmallVec<u8, 64>;
 
 type Record = (MapKey, Value);
 
@@ -74,7 +74,7 @@ impl ReadCache {
 
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) {
         if value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX) {
-            self.records.put(key, value.map(Value::from_slice));
+            self.records.put(key, value.map(Value::from));
         }
     }
 
@@ -116,7 +116,7 @@ impl ReadCache {
             Some(value) if value.len() > VALUE_BYTES_MAX => self.records.invalidate(key),
             value => self
                 .records
-                .change(key, |cached| *cached = value.map(Value::from_slice)),
+                .change(key, |cached| *cached = value.map(Value::from)),
         }
         let prefix = &key[..key.len().saturating_sub(KEY_NUMBER_BYTES)];
         let mut is_deleted = false;
@@ -141,7 +141,7 @@ impl ReadCache {
 }
 
 fn record((key, value): (&[u8], &[u8])) -> Record {
-    (MapKey::from_slice(key), Value::from_slice(value))
+    (MapKey::from(key), Value::from(value))
 }
 
 /// An admission filter, as in TinyLFU: a direct-mapped table of the fingerprints of recent misses. A wrong answer costs only a lookup.
@@ -211,7 +211,7 @@ impl<V> Generations<V> {
         if self.young.len() >= GENERATION_RECORDS_MAX {
             self.old = mem::take(&mut self.young);
         }
-        self.young.insert(MapKey::from_slice(key), value);
+        self.young.insert(MapKey::from(key), value);
     }
 
     fn invalidate(&mut self, key: &[u8]) {
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
 
     fn key(number: usize) -> MapKey {
-        MapKey::from_slice(number.to_string().as_bytes())
+        MapKey::from(number.to_string().as_bytes())
     }
 
     fn known(cache: &mut ReadCache, number: usize) -> Option<Option<Vec<u8>>> {

@@ -54,13 +54,13 @@ impl Summary {
     /// The key in `from..to` from which on a scan needs the block; `None` if the block has no record in that range.
     pub fn nearest(&self, from: &[u8], to: &[u8], reverse: bool) -> Option<MapKey> {
         let key = |&(channel, seq): &(u64, u64)| {
-            let mut key = MapKey::from_slice(&[sealing::ENTRIES]);
-            key.extend_from_slice(&channel.to_be_bytes());
-            key.extend_from_slice(&seq.to_be_bytes());
+            let mut key = MapKey::from(&[sealing::ENTRIES]);
+            key.extend_from_slice_copy(&channel.to_be_bytes());
+            key.extend_from_slice_copy(&seq.to_be_bytes());
             key
         };
         let (low, high) = if self.runs.is_empty() {
-            (MapKey::from_slice(&self.first), MapKey::from_slice(&self.last))
+            (MapKey::from(&self.first[..]), MapKey::from(&self.last[..]))
         } else {
             let index = match reverse {
                 true => self
@@ -70,14 +70,14 @@ impl Summary {
                 false => self.runs.partition_point(|run| *key(run) < *from),
             };
             let run = self.runs.get(index)?;
-            (key(&(run.0, 0)).max(MapKey::from_slice(&self.first)), key(run))
+            (key(&(run.0, 0)).max(MapKey::from(&self.first[..])), key(run))
         };
         (*low < *to && *high >= *from).then_some(if reverse { high } else { low })
     }
 
     /// Whether the block may have a record with this key.
     pub fn covers(&self, key: &[u8]) -> bool {
-        let mut next = MapKey::from_slice(key);
+        let mut next = MapKey::from(key);
         next.push(0);
         self.nearest(key, &next, false).is_some()
     }

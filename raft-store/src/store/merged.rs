@@ -10,7 +10,7 @@ pub(crate) type Item<'a, V = Bytes> = (&'a [u8], Option<&'a V>);
 
 /// Merges sorted ranges, in descending order if `reverse`. For a key in several ranges, the first range wins.
 pub(crate) struct MergeIter<R: Iterator> {
-    sources: SmallVec<[Source<R>; 3]>,
+    sources: SmallVec<Source<R>, 3>,
     reverse: bool,
 }
 

@@ -391,7 +391,7 @@ struct UnsealedCursor {
 impl UnsealedCursor {
     fn new(from: &[u8], to: &[u8], limit: Limit, reverse: bool) -> Self {
         Self {
-            rest: Some((MapKey::from_slice(from), MapKey::from_slice(to))),
+            rest: Some((MapKey::from(from), MapKey::from(to))),
             limit,
             reverse,
             page: VecDeque::new(),
@@ -408,8 +408,8 @@ impl UnsealedCursor {
                 .last()
                 .filter(|_| may_have_more)
                 .map(|(last, _)| match self.reverse {
-                    true => (from, MapKey::from_slice(last)),
-                    false => (MapKey::from_slice(&keys::successor(last)), to),
+                    true => (from, MapKey::from(&last[..])),
+                    false => (MapKey::from(&keys::successor(last)[..]), to),
                 });
             // A further page is needed only after tombstones, which come in long runs.
             self.limit.records = self

@@ -69,8 +69,7 @@ pub struct Descriptor {
 
 impl Descriptor {
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![DESCRIPTOR_VERSION])
-            .expect("invariant: encoding into a vector cannot fail")
+        postcard::to_vec(&(DESCRIPTOR_VERSION, self)).expect("invariant: encoding into a vector cannot fail")
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {

@@ -23,7 +23,7 @@ use crate::store::merged::{Item, MergeIter};
 pub(crate) type Change = (Table, Bytes, Option<Bytes>);
 
 /// The versions of a key by LSN, newest last.
-type Versions = SmallVec<[(u64, Option<Bytes>); 1]>;
+type Versions = SmallVec<(u64, Option<Bytes>), 1>;
 
 type Changes = BTreeMap<MapKey, Versions>;
 
@@ -40,9 +40,7 @@ impl Layer {
         let mut tables = self.tables.write();
         self.lsn.store(lsn, Ordering::Relaxed);
         for (table, key, value) in changes {
-            let versions = tables[table as usize]
-                .entry(MapKey::from_slice(&key))
-                .or_default();
+            let versions = tables[table as usize].entry(MapKey::from(&key[..])).or_default();
             match versions.last_mut() {
                 Some((other, before)) if *other == lsn => *before = value,
                 _ => versions.push((lsn, value)),
@@ -66,7 +64,7 @@ impl Layer {
         visit: &mut dyn FnMut(&mut dyn Iterator<Item = Item<'_>>) -> R,
     ) -> R {
         let tables = self.tables.read();
-        let position = Some(position).filter(|_| table == Table::Log);
+        let position = (table == Table::Log).then_some(position);
         let records = tables[table as usize].iter();
         visit(&mut records.filter_map(|(key, versions)| {
             Some((&key[..], version(key, versions, u64::MAX, position)?.as_ref()))
@@ -141,7 +139,7 @@ impl Memtable {
 #[derive(Debug)]
 pub(crate) struct View {
     /// Newest first, without empty layers.
-    layers: SmallVec<[Arc<Layer>; 2]>,
+    layers: SmallVec<Arc<Layer>, 2>,
     retained: Arc<Vec<Arc<Layer>>>,
     lsn: u64,
 }
@@ -181,7 +179,7 @@ impl View {
         read: impl FnOnce(&mut dyn Iterator<Item = Item<'_>>) -> R,
     ) -> R {
         let bounds = (Bound::Included(range.0), Bound::Excluded(range.1));
-        let tables: SmallVec<[RwLockReadGuard<'_, [Changes; 3]>; 2]> =
+        let tables: SmallVec<RwLockReadGuard<'_, [Changes; 3]>, 2> =
             self.layers(table).map(|layer| layer.tables.read()).collect();
         let ranges = tables.iter().map(|tables| {
             let range = tables[table as usize].range::<[u8], _>(bounds);

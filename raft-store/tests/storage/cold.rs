@@ -52,7 +52,7 @@ mod page_cache {
 
     use bytes::Bytes;
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use rustix::fs::{Advice, fadvise};
     use throng_raft_store::store::lookup::Lookup;
     use throng_raft_store::store::{Limit, submit_and_wait};

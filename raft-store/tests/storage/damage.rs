@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_raft_store::store::{Limit, submit_and_wait};
 use throng_raft_store::{Batch, HeedStore, OpenError, Store as _, Table, record};
 

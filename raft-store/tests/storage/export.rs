@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage as _;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 use throng_protocol::placement::Plane;
 use throng_raft_store::store::{Limit, submit_and_wait};

@@ -13,7 +13,7 @@ use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteR
 use openraft::{EmptyNode, Raft};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 use throng_protocol::placement::Plane;
 use throng_raft_store::types::{Snapshot, Vote};

@@ -213,7 +213,7 @@ impl Store for FaultyStore {
     fn submit(&self, batch: Batch, on_durable: OnDurable) {
         let left = self
             .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         if left.is_ok() {
             return self.inner.submit(batch, on_durable);
         }

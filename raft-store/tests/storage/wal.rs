@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _, RaftStateMachine as _};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::model::ClusterVersion;
 use throng_raft_store::store::{DeferredBatch, Limit, flush, submit_and_wait};
 use throng_raft_store::types::Vote;
@@ -556,7 +556,7 @@ async fn a_backup_finishes_under_continuous_writes() {
     let writer = tokio::spawn({
         let store = Arc::clone(&store);
         async move {
-            for number in 0_u64.. {
+            for number in 0..u64::MAX {
                 let key = Bytes::from(format!("{number}"));
                 let mut batch = Batch::new();
                 batch.put(Table::State, key.clone(), record::seal(&key, &[1; 100]));

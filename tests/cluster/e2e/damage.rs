@@ -29,7 +29,7 @@ fn flip(store: &Path, places: impl Fn(&[u8]) -> Vec<usize>) {
 }
 
 /// The offset of the last byte of each inline record in a leaf page, except those with short keys ([`LMDB_KEY`]); empty for other pages.
-fn ends_of_records(page: &[u8]) -> Vec<usize> {
+fn ends_of_records(page: &[u8; PAGE]) -> Vec<usize> {
     let number = |at: usize| usize::from(u16::from_le_bytes([page[at], page[at + 1]]));
     if number(10) != LEAF {
         return Vec::new();
@@ -88,7 +88,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     // Corrupt the store of node 3 while it runs. All records are damaged, so that its next read hits one.
     let third = data(3);
     flip(&third.join("store"), |bytes| {
-        let pages = bytes.chunks_exact(PAGE).enumerate();
+        let pages = bytes.as_chunks::<PAGE>().0.iter().enumerate();
         let ends = |(page, bytes)| {
             ends_of_records(bytes)
                 .into_iter()

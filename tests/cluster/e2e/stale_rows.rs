@@ -2,7 +2,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use throng_client::{ChannelId, ChannelList, Client, Draft, Position, ReadUpTo, Seq};
 use throng_protocol::cluster::ListVersion;

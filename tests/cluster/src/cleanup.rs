@@ -255,7 +255,7 @@ impl Stage {
         let refused_ms = Cell::new(0);
         let persist = async {
             let mut session = Ok(first);
-            for edge in 1.. {
+            for edge in 1..usize::MAX {
                 match session {
                     Ok(client) => {
                         while rooms[0].send(&client, SPAM).await.is_ok()

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use rand::Rng;
+use rand::RngExt;
 use serde::Serialize;
 use throng_protocol::ids::ShardId;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId};
 use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Writes a trace of `messages` messages from 40 users in 6 channels, with some quotes and long bodies.
 pub fn write(path: &Path, messages: u64, seed: u64) -> Result<()> {

@@ -4,8 +4,6 @@
 //! toolchain, so every finding stays a regression test. Targets use no randomness or files, and no clock except for the CPU time limit in
 //! [`message`].
 
-#![expect(clippy::unwrap_used, reason = "a target reports a violation by panicking")]
-
 pub mod base64;
 pub mod cluster;
 pub mod frame;

@@ -15,7 +15,7 @@ use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::ids::{Seq, ShardId};
 use throng_protocol::model::ClusterVersion;
 use throng_protocol::placement::Plane;

@@ -90,7 +90,7 @@ impl Marks {
 
     /// Appends a mark with one atomic write, so it follows every step that was recorded before the call.
     pub fn put(&self, mark: &Mark) -> io::Result<()> {
-        let data = postcard::to_stdvec(mark).map_err(io::Error::other)?;
+        let data = postcard::to_vec(mark).map_err(io::Error::other)?;
         let mut bytes = vec![0; HEAD];
         bytes[0] = MARK;
         bytes[24..32].copy_from_slice(&(data.len() as u64).to_le_bytes());

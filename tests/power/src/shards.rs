@@ -4,7 +4,7 @@
 use anyhow::Result;
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::cluster::{AppKey, ChannelInfo, GrantClaims, Permissions, Retention, TokenAlgorithm};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, ShardId, UserId,

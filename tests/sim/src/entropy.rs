@@ -15,7 +15,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rand::RngCore;
+use rand::Rng as _;
 use rand::rngs::StdRng;
 
 use crate::rng;
@@ -65,8 +65,8 @@ unsafe extern "C" fn getrandom(buf: *mut u8, len: usize, _flags: u32) -> isize {
 mod tests {
     use std::hash::{BuildHasher, RandomState};
 
-    use rand::TryRngCore;
-    use rand::rngs::OsRng;
+    use rand::TryRng;
+    use rand::rngs::SysRng;
 
     use super::*;
 
@@ -74,7 +74,7 @@ mod tests {
     fn all_sources_of_randomness_draw_from_the_seeded_stream() {
         seed(1);
         let before = drawn();
-        OsRng.try_next_u64().unwrap();
+        SysRng.try_next_u64().unwrap();
         assert_eq!(drawn(), before + 8, "the generator of the system");
         let before = drawn();
         std::thread::spawn(|| RandomState::new().hash_one(1))

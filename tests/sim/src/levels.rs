@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::cluster::{NodeRequest, Reply, Request, UpgradeReply, UpgradeRequest};
 use throng_protocol::model::ClusterVersion;
 use tokio::time::sleep;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::{ChannelNames, LimitsRequest, NamedRule, Request, RuleChange};
 use throng_protocol::ids::AppId;

@@ -17,7 +17,7 @@ pub fn stream(seed: u64, part: &str) -> StdRng {
 
 #[cfg(test)]
 mod tests {
-    use rand::Rng;
+    use rand::RngExt;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId};
 use throng_raft_store::sim_disk::Image;
 use throng_raft_store::store::Reads as _;

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::cluster::NewNode;
 use throng_protocol::ids::{NodeId, Seq, ShardId};
 use tokio::sync::oneshot;

@@ -1,6 +1,6 @@
 //! The stale-disk fault: a core node restarts on an earlier snapshot of its disk, and is resynced as `throng core` would do it.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use throng_protocol::ids::NodeId;
 use throng_raft_store::sim_disk::Image;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 use throng_client::{
     Change, ChannelId, Client, ClientMessageId, Code, Draft, Entry, Hole, Mentions, Position, RequestError,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, Client, Code, GroupId, RequestError, UserId};
 use throng_protocol::sort;
 use tokio::sync::Semaphore;

@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use futures_util::stream::SelectAll;
 use hdrhistogram::Histogram;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{
     ChannelId, Client, Delivery, Entry, EntryKind, From, Position, Seq, Subscription, Timeline,
 };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 use throng_client::{Client, Device, GroupId, Mentions, NotifyLevel, NotifyScope, UserId};
 use throng_protocol::cluster::push::{WorkerState, WorkerStatus};

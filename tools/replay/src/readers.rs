@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use tokio::task::JoinHandle;
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::{TryFutureExt as _, try_join_all};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, Chat, Class, Client, Code, RequestError, Seq, Timeline};
 use throng_protocol::sort;
 use tokio::task::JoinSet;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::Serialize;
 use throng_client::Direction::After;

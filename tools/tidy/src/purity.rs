@@ -149,7 +149,7 @@ mod tests {
     fn an_adapter_may_take_randomness_but_not_create_it() {
         let found = |text| in_sources(&Tree::of(&[("core/push/src/services/apns.rs", text)])).len();
         assert_eq!(found("use ring::rand::SecureRandom;\n"), 0);
-        assert_eq!(found("use ring::rand::SystemRandom;\nuse rand::Rng;\n"), 2);
+        assert_eq!(found("use ring::rand::SystemRandom;\nuse rand::RngExt;\n"), 2);
     }
 
     #[test]

@@ -26,10 +26,6 @@ const UNSAFE_IN: &[(&str, &str)] = &[
         "an allocator is unsafe by its interface",
     ),
     (
-        "cli/allocator/src/lib.rs",
-        "the mimalloc crate does not wrap `mi_collect`",
-    ),
-    (
         "tests/sim/src/entropy.rs",
         "overriding libc's `getrandom` needs an unmangled symbol and raw pointers",
     ),

@@ -24,7 +24,7 @@ impl Tls {
         for certificate in CertificateDer::pem_file_iter(ca).context("reading the CA")? {
             roots.add(certificate.context("reading the CA")?)?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(throng_transport::tls::ring_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

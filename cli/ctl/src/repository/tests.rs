@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use throng_core::block::{Block, BlockBuilder};
 use throng_core::transfer::{Part, PartEncoder};
 use throng_protocol::ids::{NodeId, ShardId};

@@ -147,7 +147,7 @@ async fn try_execute(client: &Client, room: &Room, request: Request) -> Result<C
         Request::Pins => threads::pins(client, room).await?,
         Request::Signal(signal) => {
             // A signal with recipients has no channel, so it reaches them wherever they are online.
-            let channel = Some(channel).filter(|_| signal.users.is_empty());
+            let channel = signal.users.is_empty().then_some(channel);
             client.signal(group, channel, signal).await?;
             CommandResult::Empty
         }

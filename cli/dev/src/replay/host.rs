@@ -324,7 +324,7 @@ impl Host for ClusterHost {
             .send(Method::GET, &path, Bytes::new(), None)
             .await
             .map_err(host_error)?;
-        stream.open = Some(connection).filter(|_| status.is_success());
+        stream.open = status.is_success().then_some(connection);
         Ok((status.as_u16(), body))
     }
 

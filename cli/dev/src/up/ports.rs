@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 use rustix::process::{Pid, test_kill_process};
 use throng_admin::cluster_file::ClusterFile;
 use throng_output::failure::Failure;

@@ -8,7 +8,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 
 use super::backoff::Redials;

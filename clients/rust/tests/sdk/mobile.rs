@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicUsize;
 
 use futures_util::FutureExt;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{PersistedState, Place, StartOptions, StoreError, TokenError};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};

@@ -377,7 +377,7 @@ impl World {
 /// Consumes one injected fault; `false` if none is left.
 pub fn take(counter: &AtomicU32) -> bool {
     counter
-        .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+        .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
         .is_ok()
 }
 

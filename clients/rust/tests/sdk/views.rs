@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use futures_util::FutureExt;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{
     Annotations, Chat, ChatView, OutgoingMessage, Row, RowContent, SkipReason, SubscribeOptions, ViewDiff,
     ViewRow,

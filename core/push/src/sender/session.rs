@@ -115,7 +115,8 @@ impl Session {
     pub async fn lease(&self, http: &Config, failed_probes: u64) -> Result<Lease<'_>, Failure> {
         let mut probe = None;
         if !self.is_ready() {
-            probe = Some(self.probe.lock().await).filter(|_| !self.is_ready());
+            let guard = self.probe.lock().await;
+            probe = (!self.is_ready()).then_some(guard);
         }
         if probe.is_some() {
             self.failed_probes.check(failed_probes + PROBES_MAX - 1)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
 

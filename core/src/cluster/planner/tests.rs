@@ -1,7 +1,7 @@
 //! The planner's goals, over all small clusters.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::ids::PoolId;
 use throng_protocol::placement::{ClusterMap, DataPlane, NodeInfo, NodeRole};
 

@@ -564,7 +564,7 @@ impl IndexProgress {
 }
 
 fn update_of(channel: ChannelNumber, watermark: Option<SearchWatermark>) -> Update {
-    let encode = |encoded| postcard::to_stdvec(&encoded).expect("invariant: numbers can be encoded");
+    let encode = |encoded| postcard::to_vec(&encoded).expect("invariant: numbers can be encoded");
     Update {
         channel,
         watermark: watermark.map(encode),

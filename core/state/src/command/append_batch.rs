@@ -130,7 +130,8 @@ impl AppendBatch {
 /// The level and the messages of an encoded batch.
 fn payload(command: &[u8]) -> Option<(ClusterVersion, &[u8])> {
     let (level, payload) = Command::split(command).ok()?;
-    Some((level, payload.strip_prefix(&[VARIANT])?)).filter(|_| level.batches_messages())
+    let messages = payload.strip_prefix(&[VARIANT])?;
+    level.batches_messages().then_some((level, messages))
 }
 
 /// The encoding of one message, which [`Messages`] writes from references.

@@ -3,7 +3,7 @@
 /// Builds a key, or a prefix of keys, from a tag and parts.
 macro_rules! key {
     ($tag:expr) => {
-        Key::from_slice(&[$tag])
+        Key::from(&[$tag])
     };
     ($tag:expr, $($part:expr),+) => {{
         let mut key = key!($tag);

@@ -87,7 +87,7 @@ parsed! {
 
 impl Part for [u8] {
     fn append_to(&self, key: &mut Key) {
-        key.extend_from_slice(self);
+        key.extend_from_slice_copy(self);
     }
 }
 

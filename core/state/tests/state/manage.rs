@@ -73,7 +73,7 @@ fn a_member_with_manage_can_undo_their_changes() {
         let_in("open", &[EVE]),
         put_out("open", EVE),
     ] {
-        decides(&mut shard, &of_member(BOB, decision.clone()));
+        decides(&mut shard, &of_member(BOB, decision));
     }
 }
 

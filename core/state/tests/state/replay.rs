@@ -68,7 +68,7 @@ fn restored(from: &MapView) -> MapView {
         low = [last, &[0][..]].concat().into();
         let records = chunk
             .iter()
-            .map(|(key, value)| (Key::from_slice(key), value.clone()));
+            .map(|(key, value)| (Key::from(&key[..]), value.clone()));
         to.records.extend(records);
     }
 }

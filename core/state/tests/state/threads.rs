@@ -220,7 +220,7 @@ fn threads_are_read_and_skipped_with_as_many_records_among_100_000_entries_as_am
         for table in [0x42, 0xd7] {
             let (key, value) = shard.records.iter().rfind(|one| one.0[0] == table).unwrap();
             let (prefix, value) = (key[..key.len() - 8].to_vec(), value.clone());
-            let copy = |seq: u64| keys::Key::from_slice(&[&prefix[..], &seq.to_be_bytes()].concat());
+            let copy = |seq: u64| keys::Key::from([&prefix[..], &seq.to_be_bytes()].concat());
             let copies = (5..=head).map(|seq| (copy(seq), value.clone()));
             shard.records.extend(copies);
         }

@@ -66,7 +66,7 @@ impl InboxPosition {
 
     /// The bytes that precede the `ListVersion`.
     pub(super) fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(&(FORMAT_TAG, self)).expect("encoding into memory cannot fail")
+        postcard::to_vec(&(FORMAT_TAG, self)).expect("encoding into memory cannot fail")
     }
 
     /// The records of the next page.

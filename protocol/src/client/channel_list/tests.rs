@@ -152,12 +152,12 @@ fn titles_and_levels_are_stored_and_a_list_stored_without_them_is_loaded_again()
     leveled_list.apply(leveled());
     let json = serde_json::to_string(&leveled_list).unwrap();
     assert_eq!(serde_json::from_str::<ChannelList>(&json).unwrap().badge(), 3);
-    let stored = postcard::to_allocvec(&leveled_list).unwrap();
+    let stored = postcard::to_vec(&leveled_list).unwrap();
     assert_eq!(postcard::from_bytes(&stored), Ok(leveled_list));
-    let stored = postcard::to_allocvec(&list).unwrap();
+    let stored = postcard::to_vec(&list).unwrap();
     assert_eq!(postcard::from_bytes(&stored).as_ref(), Ok(&list));
     // The fields that released builds store.
-    let packed = postcard::to_allocvec(&(&list.version, &list.groups, &list.news)).unwrap();
+    let packed = postcard::to_vec(&(&list.version, &list.groups, &list.news)).unwrap();
     let json = serde_json::json!({"version": list.version, "groups": list.groups, "news": list.news});
     let older: [ChannelList; 2] = [
         postcard::from_bytes(&packed).unwrap(),
@@ -350,7 +350,7 @@ fn personal_updates_leave_the_stored_encoding_unchanged() {
         let mut news = mention_of_all("a", 1, 9);
         news.personal = personal;
         list.take(&news, UserNumber(1));
-        postcard::to_allocvec(&list).unwrap()
+        postcard::to_vec(&list).unwrap()
     };
     assert_eq!(stored(true), stored(false));
 }
@@ -446,7 +446,7 @@ fn a_stored_capped_group_is_removed_only_by_name_or_by_a_reset() {
         "one",
         answer(&[("town", true, vec![row("a", 0, 1)])], None),
     ));
-    let mut list: ChannelList = postcard::from_bytes(&postcard::to_allocvec(&list).unwrap()).unwrap();
+    let mut list: ChannelList = postcard::from_bytes(&postcard::to_vec(&list).unwrap()).unwrap();
     list.apply(with_chat("two", answer(&[], Some(&["town"]))));
     assert_eq!(shown(&list), "one/chat two/chat town/a ");
     assert_eq!(list.peer(&one).map(UserId::as_str), Some("bob"));

@@ -1,12 +1,19 @@
 //! A postcard deserializer that carries a level to nested values; the counterpart of `ser`.
 
+use std::convert::Infallible;
+
 use postcard::de_flavors::Slice;
-use postcard::{Error, Result};
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 use serde::de::{self, DeserializeSeed, IntoDeserializer as _, Visitor};
 use serde::{Deserialize as _, Deserializer};
 
 use super::since::is_absent;
 use crate::model::ClusterVersion;
+
+/// Why bytes are not the encoding of a value.
+pub type Error = DeserializerError<UnexpectedEnd, Infallible>;
+
+type Result<T> = std::result::Result<T, Error>;
 
 pub(super) struct Decoder<'de> {
     postcard: postcard::Deserializer<'de, Slice<'de>>,
@@ -61,7 +68,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         match u8::deserialize(&mut self.postcard)? {
             0 => visitor.visit_none(),
             1 => visitor.visit_some(self),
-            _ => Err(Error::DeserializeBadOption),
+            _ => Err(DecodeError::BadOption.into()),
         }
     }
 

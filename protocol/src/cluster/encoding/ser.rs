@@ -2,12 +2,18 @@
 //!
 //! Postcard writes the scalars. Containers are handled here, because postcard would pass its own serializer to their elements.
 
-use postcard::{Error, Result};
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use postcard::SerializerError;
 use serde::{Serialize, Serializer, ser};
 
 use super::since::is_absent;
 use crate::model::ClusterVersion;
 use crate::util::compact::Buffer;
+
+type Error = SerializerError<Infallible, Infallible>;
+type Result<T> = std::result::Result<T, Error>;
 
 pub(super) struct Encoder {
     postcard: postcard::Serializer<Buffer>,
@@ -17,19 +23,19 @@ pub(super) struct Encoder {
 impl Encoder {
     #[inline]
     pub fn new(output: Buffer, level: ClusterVersion) -> Self {
-        let postcard = postcard::Serializer { output };
+        let postcard = postcard::Serializer::from_flavor(output);
         Self { postcard, level }
     }
 
     #[inline]
-    pub fn into_buffer(self) -> Buffer {
-        self.postcard.output
+    pub fn finish(self) -> Result<Bytes> {
+        self.postcard.finalize()
     }
 
     /// Writes the length of a sequence or map.
     #[inline]
     fn length(&mut self, length: Option<usize>) -> Result<&mut Self> {
-        let length = length.ok_or(Error::SerializeSeqLengthUnknown)?;
+        let length = length.ok_or(Error::SeqLengthUnknown)?;
         self.postcard.serialize_u64(length as u64)?;
         Ok(self)
     }

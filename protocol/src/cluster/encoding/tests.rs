@@ -66,15 +66,15 @@ fn a_field_exists_from_its_level_on_in_every_container() {
         ..older.clone()
     };
     for (level, bytes, decoded) in [
-        (ClusterVersion::V1, postcard::to_stdvec(&nested(&name)), oldest),
+        (ClusterVersion::V1, postcard::to_vec(&nested(&name)), oldest),
         (
             ClusterVersion::V2,
-            postcard::to_stdvec(&nested(&(&name, second))),
+            postcard::to_vec(&nested(&(&name, second))),
             older,
         ),
         (
             ClusterVersion::V3,
-            postcard::to_stdvec(&nested(&(&name, Some(5_u32), second))),
+            postcard::to_vec(&nested(&(&name, Some(5_u32), second))),
             newest.clone(),
         ),
     ] {
@@ -86,7 +86,7 @@ fn a_field_exists_from_its_level_on_in_every_container() {
 
 #[test]
 fn a_length_beyond_the_input_is_an_error() {
-    let huge = postcard::to_stdvec(&u64::MAX).unwrap();
+    let huge = postcard::to_vec(&u64::MAX).unwrap();
     assert!(decode::<Vec<u64>>(&huge, ClusterVersion::NEWEST).is_err());
     assert!(decode::<BTreeMap<u8, u8>>(&huge, ClusterVersion::NEWEST).is_err());
 }

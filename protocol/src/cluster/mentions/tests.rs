@@ -130,7 +130,7 @@ proptest! {
     fn no_text_makes_reading_a_cursor_panic(text in "\\PC{0,40}", hex in "(01)?[0-9a-f]{0,60}") {
         for text in [text, hex] {
             if let Ok(cursor) = Cursor::parse(&text, &SHARDS, false) {
-                let digest = cursor.clone().merge(Vec::new(), 1);
+                let digest = cursor.merge(Vec::new(), 1);
                 prop_assert!(Cursor::parse(&digest.next, &SHARDS, false).is_ok());
             }
         }

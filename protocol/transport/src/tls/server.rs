@@ -142,7 +142,7 @@ pub(crate) fn mutual_configs(
 }
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(crate::tls::ring_provider())
 }
 
 /// Whether `leaf` chains to `ca`, directly or through intermediates, and is currently valid as a server certificate.

@@ -109,7 +109,7 @@ impl Edge {
         let mut roots = RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(self.pair.folder.path().join("ca.pem"));
         roots.add(ca.unwrap()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(throng_transport::tls::ring_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let config = builder.unwrap().with_root_certificates(roots);
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));

@@ -247,7 +247,7 @@ fn raw_client(folder: &std::path::Path, identity: Option<&str>) -> quinn::Client
         .add(CertificateDer::from_pem_file(folder.join("ca.pem")).unwrap())
         .unwrap();
     let builder =
-        rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        rustls::ClientConfig::builder_with_provider(Arc::new(throng_transport::tls::ring_provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(roots);

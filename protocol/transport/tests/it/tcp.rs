@@ -19,7 +19,7 @@ async fn offered(port: &TcpPort, ca: &DevCa, protocols: &[&str]) -> Result<Optio
     roots
         .add(CertificateDer::from_pem_file(ca.ca_file()).unwrap())
         .unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(throng_transport::tls::ring_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut config = builder
         .unwrap()

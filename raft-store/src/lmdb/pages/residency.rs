@@ -305,7 +305,7 @@ impl<'a> Walk<'a> {
             return Continue(true);
         }
         let (address, bytes) = self.map.span(&pages);
-        let mut flags = smallvec::SmallVec::<[u8; 32]>::from_elem(0, bytes.div_ceil(self.map.os_page_bytes));
+        let mut flags = smallvec::from_elem::<u8, 32>(0, bytes.div_ceil(self.map.os_page_bytes));
         // SAFETY: the call writes one byte per OS page of the range, and does not touch the range itself.
         let has_failed = unsafe { mincore(address, bytes, flags.as_mut_ptr()) } != 0;
         // Where the call is forbidden, reads block as they would without this module.

@@ -25,7 +25,7 @@ const CHUNK_BYTES: usize = 32 * 1024;
 /// An ordered map of records, including tombstones.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Records {
-    runs: BTreeMap<u128, SmallVec<[Slot; 1]>>,
+    runs: BTreeMap<u128, SmallVec<Slot, 1>>,
     chunks: Chunks,
 }
 
@@ -174,7 +174,7 @@ impl Chunks {
 mod tests {
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom as _;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

@@ -33,7 +33,7 @@ fn entry_key(channel: u64, seq: u64) -> Bytes {
 
 /// The version and the first two fields of an entry, and a text.
 fn entry(at_ms: u64, text: &str) -> Option<Vec<u8>> {
-    Some(postcard::to_extend(&(Ts::from_millis(at_ms).0, 1_u64, text), vec![5]).unwrap())
+    Some(postcard::to_vec(&(5_u8, Ts::from_millis(at_ms).0, 1_u64, text)).unwrap())
 }
 
 impl Rig {

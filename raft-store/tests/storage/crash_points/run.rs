@@ -13,7 +13,7 @@ use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::OneshotReceiverOf;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_raft_store::store::{Batch, DeferredBatch, OnDurable, Reads, Store, StoreFailure};

@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::Method;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use throng_client::{Client, EntryKind, From, Position, ReportReason, Seq};
 use throng_protocol::model::RETENTION_ENTRIES_MIN;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::{join_all, try_join_all};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::{Value, json};
 use throng_client::{ChannelId, ClientMessageId, Code, OutgoingMessage, Position, UserId};
 use throng_harness::cluster_file::ClusterFile;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use futures_util::future::join_all;
 use hyper::Method;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Direction, GroupId, Ts};
 use throng_harness::cluster_file::ClusterFile;

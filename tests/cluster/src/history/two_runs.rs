@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use hyper::Method;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use throng_client::GroupId;
 use throng_harness::poll;
@@ -63,7 +63,7 @@ impl Source {
             self.now_ms += self.random.random_range(1..5_000);
             let (user, channel) = (self.pick(&USERS), self.pick(&CHANNELS));
             let (word, is_on) = (json!(self.now_ms.to_string()), self.random.random_bool(0.6));
-            let optional = if is_on { word.clone() } else { Value::Null };
+            let optional = if is_on { word } else { Value::Null };
             let (line, access) = self
                 .channels
                 .entry(channel)

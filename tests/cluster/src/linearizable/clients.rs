@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use sha2::{Digest, Sha256};
 use throng_client::{
     Anchor, ChannelId, Class, Client, ClientMessageId, Code, Direction, Entry, GroupId, RequestError, Seq,

@@ -3,7 +3,7 @@
 use rand::distr::weighted::WeightedIndex;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// The first people, with their display names. No generated name has `小` or `q`.
 pub const FIXED: [(&str, &str); 4] = [

@@ -146,7 +146,7 @@ impl App {
         let token_failures = Arc::new(AtomicU32::new(launch.token_failures));
         let (failures, token) = (Arc::clone(&token_failures), launch.token.clone());
         let tokens = token_fn(move || {
-            let left = failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+            let left = failures.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
             std::future::ready(match left {
                 Ok(_) => Err(TokenError("503".to_owned())),
                 Err(_) => Ok(token.clone()),

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The buffer of a link with a rate limit, as the time that it takes to empty.
 const BUFFER: Duration = Duration::from_millis(100);

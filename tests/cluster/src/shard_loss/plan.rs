@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use throng_protocol::placement::{META_SHARD, SHARDS_PER_PLANE_MAX};
@@ -167,7 +167,7 @@ mod tests {
             let mut random = StdRng::seed_from_u64(seed);
             let mut shards = [0, 1, 2, 101, 102, 201, 202].map(|shard| Shard {
                 shard,
-                nodes: (1..=NODES).choose_multiple(&mut random, if shard == 0 { 5 } else { 3 }),
+                nodes: (1..=NODES).sample(&mut random, if shard == 0 { 5 } else { 3 }),
                 voters: Vec::new(),
                 leader: None,
             });

@@ -1,7 +1,5 @@
 //! Replays the committed corpora through the fuzz targets, on the stable toolchain.
 
-#![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
-
 mod seeds;
 
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::push::{Audience, ReadState};
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, Seq, UserGroupId, UserId};

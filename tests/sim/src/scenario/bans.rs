@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures_util::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{
     BanOptions, ChannelId, Client as Sdk, Code, Direction, Entry, EntryKind, GroupId, Hole, Position,
     ReportReason, Seq,

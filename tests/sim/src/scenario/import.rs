@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use futures_util::future::try_join3;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::cluster::import::{ImportReply, ImportRequest, ImportedMessage};
 use throng_protocol::cluster::{Anchor, ChannelInfo, ChannelRequest, Direction, Reply, StoredOptions};
 use throng_protocol::ids::{ChannelId, ClientMessageId, Epoch, GroupId, Position, Seq};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures_util::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{Client as Sdk, Code, GroupId, InvitationOptions, MemberQuery, UserId};
 use throng_protocol::ids::ShardId;
 use throng_protocol::limits::INVITATION_LIFETIME_S_MAX;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::cluster::{ErasureRequest, GroupRequest, Request, UserRequest};
 use throng_protocol::ids::{NodeId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::{DataPlane, META_SHARD, NodeInfo};

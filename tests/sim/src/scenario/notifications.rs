@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use futures_util::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_client::{Client as Sdk, TokenSource};
 use throng_protocol::placement::DataPlane;

@@ -13,7 +13,7 @@ use anyhow::Result;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{ChannelId, Client as Sdk, Event, From};
 use throng_protocol::ids::ShardId;
 

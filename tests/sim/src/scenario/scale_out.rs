@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::ShardsReport;
 use throng_protocol::ids::{NodeId, Region, ShardId};

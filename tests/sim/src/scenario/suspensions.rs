@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{Client as Sdk, ClientMessageId, EntryKind, Hole};
 use throng_protocol::cluster::events::{
     EventFilter, EventPosition, EventQuery, EventStart, EventSubject, EventType, EventsRequest,

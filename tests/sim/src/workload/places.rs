@@ -1,7 +1,7 @@
 //! The back-end operations of the creator's client: it archives and unarchives channels, deletes and recreates one, sets retention, and
 //! changes the access to the private one.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::known::Known;

@@ -4,7 +4,7 @@ mod qualities;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use throng_protocol::code::Code;

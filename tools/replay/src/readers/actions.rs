@@ -1,7 +1,7 @@
 //! The extra actions of readers under `--unread-cases`: joining, leaving and rejoining, gaining and losing access to a private channel,
 //! hiding messages, and sending.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use throng_client::{ChannelId, Client, Epoch, RequestError, Seq};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, ChannelList, Client, Code, Epoch, Position, ReadUpTo, RequestError, Seq};
 use tokio::time::Instant;
 
@@ -221,7 +221,7 @@ impl Reader {
         };
         let read: Vec<&ChannelId> = channels.filter(is_read).map(|(_, channel)| channel).collect();
         let mut marks: Vec<(&ChannelId, Vec<(usize, ReadMark)>)> = Vec::new();
-        for channel in read.choose_multiple(random, MARKS_PER_ROUND) {
+        for channel in read.sample(random, MARKS_PER_ROUND) {
             marks.push((*channel, self.draw_marks(channel, random)));
         }
         let reports = marks.iter().flat_map(|(channel, marks)| {
@@ -307,7 +307,8 @@ fn offline_periods(random: &mut StdRng, messages: usize) -> Vec<(usize, usize)> 
         .map(|_| random.random_range(0..messages))
         .collect();
     indices.sort_unstable();
-    indices.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
+    let (pairs, _) = indices.as_chunks();
+    pairs.iter().map(|&[first, second]| (first, second)).collect()
 }
 
 /// Sends a device's mark as read or unread, unless the device is offline. Returns `false` if the cluster refuses a mark as unread

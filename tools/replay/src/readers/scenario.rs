@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, Client, Draft, Mentions, Position, UserId};
 use throng_protocol::cluster::Retention;
 
@@ -204,7 +204,7 @@ pub async fn send_random(
         0 => (draft.uncounted(), Audience::Uncounted),
         1 | 2 => {
             let count = random.random_range(1..=2);
-            let targets: Vec<String> = readers.choose_multiple(random, count).cloned().collect();
+            let targets: Vec<String> = readers.sample(random, count).cloned().collect();
             let users: Vec<UserId> = targets.iter().map(|target| reader_id(target)).collect();
             (draft.only_for(users), Audience::Only(targets))
         }

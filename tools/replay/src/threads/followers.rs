@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, Client, Code, NotifyLevel, NotifyScope, RequestError, Seq, ThreadList};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
-use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::ids;
@@ -65,7 +64,7 @@ impl Bots {
     /// Keeps the conversation of one channel going.
     async fn chat(&self, channel: ChannelId, chatter: &'static Chatter) {
         let mut previous = None;
-        for line in Dialogue::new(chatter, StdRng::from_os_rng()) {
+        for line in Dialogue::new(chatter, rand::make_rng::<StdRng>()) {
             sleep(Duration::from_millis(rand::random_range(
                 chatter.pause_ms.clone(),
             )))

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{Rng, RngExt as _};
 
 use super::WELCOME;
 use super::text::{FIREHOSE, GENERAL, RANDOM, REPLIES};
@@ -174,7 +174,7 @@ impl Iterator for Dialogue {
             self.deck.shuffle(rng);
         }
         let (remark, reply) = self.deck.pop()?;
-        let [sender, other] = SPEAKERS.choose_multiple_array(rng)?;
+        let [sender, other] = SPEAKERS.sample_array(rng)?;
         if !reply.is_empty() && rng.random_bool(REPLY_RATE) {
             self.reply = Some(Line {
                 sender: other,

@@ -46,7 +46,6 @@ async fn serve(endpoint: ClusterEndpoint, stall_next: Arc<AtomicBool>) {
             let answer = cluster::encode_reply(&Ok(Reply::Done), connection.version());
             while let Ok((_, writer, reader)) = connection.accept_lane().await {
                 let answer = answer.clone();
-                let answer = answer.clone();
                 tokio::spawn(serve_rpc(writer, reader, move |_| ready(answer.clone()), 1));
             }
         });

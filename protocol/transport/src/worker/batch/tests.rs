@@ -48,7 +48,7 @@ async fn a_run_takes_one_system_call() {
         };
         let outlet = SendSocket::new(from).unwrap();
         for source in [None, Some(source)] {
-            for segment in [None, Some(100).filter(|_| outlet.segments() > 1)] {
+            for segment in [None, (outlet.segments() > 1).then_some(100)] {
                 let (batch, datagrams) = batch_to(&to, &[segment; 3]);
                 let slots = &batch.slots[..batch.filled];
                 assert_eq!(run(slots), 3);

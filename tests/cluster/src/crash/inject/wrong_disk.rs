@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Injector, MISSED, POLL_INTERVAL, sleep_for};
 use crate::crash::{PATIENCE, SHAPE};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rand::Rng;
+use rand::RngExt;
 use throng_protocol::cluster::push::{AddedMention, Audience, Candidate, Exclusion};
 use throng_protocol::ids::{Seq, Ts, UserNumber};
 

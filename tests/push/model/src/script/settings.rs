@@ -1,6 +1,6 @@
 //! The script's members, rights, absences, notification settings and policies.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use throng_protocol::ids::Seq;
 use throng_protocol::notify::{NotifyLevel, NotifySetting, QuietHours};

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, anyhow};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use http::{Request, StatusCode};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::Value;
 use throng_protocol::cluster::events::{EventFilter, EventType, EventsRequest, WebhookChange};
 use throng_protocol::ids::{AppId, GroupId};

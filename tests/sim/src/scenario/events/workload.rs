@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail};
 use futures_util::future::{try_join, try_join_all};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::{
     self, AccessChange, AppSettingsUpdate, ChannelInfo, GroupRequest, Reply, Request,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::cluster::{FenceRequest, Retention};
 use tokio::join;
 

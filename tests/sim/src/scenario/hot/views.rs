@@ -2,7 +2,7 @@
 //!
 //! Scrolling repairs a stale message by loading its change, so it comes second, and only some screens scroll after a round.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{Direction, Entry, Hole, RequestError, Seq, Timeline, TimelineSlot};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
 

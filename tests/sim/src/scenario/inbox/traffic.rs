@@ -1,7 +1,7 @@
 //! The random operations of users and of the back end. Refusals are normal, because rights change meanwhile.
 
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use throng_client::{Change, Class, ClientMessageId, Code, OutgoingMessage, Position, RequestError};

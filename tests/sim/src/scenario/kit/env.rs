@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_client::{Client as Sdk, ClientConfig, ClientEndpoint};
 use throng_protocol::ids::{AppId, DeviceId};

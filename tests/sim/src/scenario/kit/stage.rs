@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use throng_protocol::cluster::NodeRequest;
 use throng_protocol::ids::{NodeId, ShardId};

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use throng_client::{Draft, Mentions, Position, ReadUpTo, Seq, UserId};
@@ -321,11 +321,7 @@ impl World {
 
 fn any_users(random: &mut StdRng) -> Vec<UserId> {
     let count = random.random_range(1..=2);
-    HOLDERS
-        .choose_multiple(random, count)
-        .copied()
-        .map(User::id)
-        .collect()
+    HOLDERS.sample(random, count).copied().map(User::id).collect()
 }
 
 /// One or two ways of mentioning, which may both concern the same user.

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{Client as Sdk, RequestError};
 use throng_protocol::device::{Device, ListedDevice};
 use throng_protocol::ids::DeviceId;

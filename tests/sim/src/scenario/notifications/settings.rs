@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context as _, Result, bail};
 use futures_util::future::{join_all, try_join_all};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use throng_client::{ChannelList, Client as Sdk};

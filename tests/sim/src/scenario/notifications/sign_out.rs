@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use futures_util::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{Client as Sdk, CloseReason, Code, ConnectError, State};
 use throng_protocol::cluster::{DeviceOperation, DeviceReply, Reply};
 use tokio::join;

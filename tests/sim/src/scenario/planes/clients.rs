@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{
     ChannelId, Client as Sdk, Epoch, Event, From, GroupId, ListRow, LiveList, Position, RequestError, Seq,
 };

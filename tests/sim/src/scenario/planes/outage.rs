@@ -1,7 +1,7 @@
 //! The faults: outages, and the leader changes and reconnects during them.
 
 use anyhow::{Context as _, Result, ensure};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IteratorRandom as _;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{DataPlane, META_SHARD};

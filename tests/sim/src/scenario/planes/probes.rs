@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_client::{ChannelId, Code, GroupId, MemberQuery, RequestError, Seq};
 use throng_protocol::placement::PlacementKey;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use throng_client::Code;
 use throng_protocol::placement::DataPlane;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId};
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::push::RoundKind;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use throng_protocol::notify::NotifyLevel;
@@ -114,7 +114,7 @@ fn any_action(world: &World, random: &mut StdRng, first: usize) -> Option<Action
 
 fn any_users(random: &mut StdRng, most: usize) -> Vec<User> {
     let count = random.random_range(1..=most);
-    (0..RANDOM.end).map(User).choose_multiple(random, count)
+    (0..RANDOM.end).map(User).sample(random, count)
 }
 
 fn any_draft(random: &mut StdRng, channel: Channel) -> Draft {

@@ -5,7 +5,7 @@ use std::ops::{Range, RangeBounds};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::push::QuotaState;
 use throng_protocol::ids::UserId;

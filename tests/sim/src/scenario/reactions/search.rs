@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use throng_client::{Ack, ChannelId, GroupId, OutgoingMessage, Position, SearchHit, SearchQuery, Seq};

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;

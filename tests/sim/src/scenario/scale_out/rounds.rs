@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use throng_protocol::cluster::ShardsChange;
 use throng_protocol::ids::{ChannelId, NodeId, ShardId};
@@ -64,7 +64,7 @@ enum Round {
 
 impl World {
     pub(super) fn play(&mut self) -> Result<()> {
-        let mut rounds = OTHERS.into_iter().choose_multiple(&mut self.random, CHOSEN);
+        let mut rounds = OTHERS.into_iter().sample(&mut self.random, CHOSEN);
         rounds.extend(ALWAYS);
         rounds.shuffle(&mut self.random);
         self.settle().context("at the start")?;

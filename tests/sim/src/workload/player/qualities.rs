@@ -1,6 +1,6 @@
 //! A client's operations on targeted messages, mentions, hidden messages, read positions, channel lists and signals, and its final queries.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use throng_protocol::ids::{ClientMessageId, Seq};
 
@@ -87,7 +87,7 @@ impl Player {
         let to = users.choose(&mut self.rng).copied();
         let ask = Ask::Signal {
             group: channel.group(),
-            channel: Some(channel).filter(|_| self.rng.random_bool(0.7)),
+            channel: self.rng.random_bool(0.7).then_some(channel),
             to: to.filter(|_| self.rng.random_bool(0.3)),
             low: self.rng.random_bool(0.3),
         };

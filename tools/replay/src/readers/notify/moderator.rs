@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use throng_client::{ChannelId, Client, Draft, Mentions, NotifyScope, Position, RequestError, RoleId};
 use throng_protocol::cluster::Permissions;
 
