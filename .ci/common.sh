@@ -103,9 +103,7 @@ ulimit -n "$(ulimit -H -n)" 2>/dev/null || true
 # longer than everything else about the mistakes. What does not fit cargo compiles anew.
 dependencies() {
     mkdir -p "$2"
-    (cd "$1" && find .fingerprint build deps ! -type d ! -name '*throng*' ! -path '*/throng*' \
-        \( ! -path 'deps/*' -o -name '*.rlib' -o -name '*.rmeta' -o -name '*.so' -o -name '*.d' \) \
-        -print0 | xargs -0 cp -a --parents -t "$2")
+    (cd "$1" && find build -mindepth 1 -maxdepth 1 ! -name 'throng*' -print0 | xargs -0 cp -a --parents -t "$2")
 }
 
 # Selects the build with the injected bugs, which has a target directory of its own. Call it in a subshell.
@@ -113,7 +111,7 @@ with_bugs() {
     export THRONG_PLANTED=all CARGO_TARGET_DIR="$target/planted"
     build_once
     programs="$CARGO_TARGET_DIR/ci"
-    [ -e "$programs" ] || [ ! -e "$target/ci/deps" ] || dependencies "$target/ci" "$(realpath -m "$programs")"
+    [ -e "$programs" ] || [ ! -e "$target/ci/build" ] || dependencies "$target/ci" "$(realpath -m "$programs")"
 }
 
 # The bugs that the simulation must find; the first argument selects a share of them, as in 2/4.

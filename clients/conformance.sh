@@ -14,7 +14,7 @@ targets+=(--bin throng-conformance)
 clients=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 target=$(cd "$clients" && cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 (cd "$clients" && cargo build --locked --profile ci --workspace "${targets[@]}")
-library=$target/ci/deps/libthrong_ffi.so
+library=$target/ci/libthrong_ffi.so
 [ "$(uname)" != Darwin ] || library=${library%.so}.dylib
 bindgen=$target/ci/throng-bindgen
 

@@ -16,11 +16,10 @@ pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The command of a replay observer, to be run in the repository's root, and its environment.
 pub type Observer = (String, Vec<(&'static str, PathBuf)>);
 
-/// The path of a build artifact. Cargo puts libraries next to this test, and programs in the parent directory.
+/// The path of a build artifact. This test is in `build/PACKAGE/HASH/out` below their directory.
 pub fn built(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("this test has a path");
-    let mut dirs = test.ancestors().skip(1).take(2).map(|dir| dir.join(name));
-    let path = dirs.find(|path| path.exists()).unwrap_or_default();
+    let path = test.ancestors().nth(5).expect("the target directory").join(name);
     assert!(path.exists(), "{}: `tests/all` builds it", path.display());
     path
 }

@@ -31,9 +31,9 @@ async fn the_first_readme_program_equals_its_example_and_runs() {
         EXAMPLE,
         "clients/rust/README.md shows examples/first.rs"
     );
-    // `target/debug/deps/sdk-…` is this test.
+    // `target/debug/build/throng-client/HASH/out/sdk-…` is this test.
     let test = std::env::current_exe().expect("a path");
-    let dir = test.ancestors().nth(2).expect("the target directory");
+    let dir = test.ancestors().nth(5).expect("the target directory");
     let program = dir.join("examples/first");
     assert!(
         program.exists(),
