@@ -212,7 +212,7 @@ async fn a_retaining_store_returns_to_the_file_that_is_already_extended() {
     let store = open_retaining(folder.path(), ClusterVersion::V5, 1 << 20).await;
     let mut expected = Records::new();
     // The second entry bypasses the WAL, after a complete checkpoint that switches the files.
-    for (key, bytes) in [("000", 10), ("001", 2 << 20), ("002", 10)] {
+    for (key, bytes) in [("000", 9_000), ("001", 2 << 20), ("002", 9_000)] {
         let (key, mut batch) = (Bytes::from(key), Batch::new());
         let value = record::seal(&key, &vec![7; bytes]);
         expected.insert((Table::Log, key.clone()), value.clone());
@@ -324,7 +324,15 @@ async fn a_bit_flip_in_the_wal_is_detected_or_harmless() {
     let (whole, flipped) = (folder.path().join("whole"), folder.path().join("flipped"));
     let mut expected = Records::new();
     let store = open(&whole).await;
-    write(&store, &mut random, 40, &mut expected).await;
+    write(&store, &mut random, 20, &mut expected).await;
+    // A large batch empties the WAL, so the last ones are small.
+    for number in 0..20 {
+        let (key, mut batch) = (Bytes::from(format!("{number:03}")), Batch::new());
+        let value = record::seal(&key, &[7; 600]);
+        expected.insert((Table::Log, key.clone()), value.clone());
+        batch.put(Table::Log, key, value);
+        submit_and_wait(&store, batch).await.unwrap();
+    }
     kill(store);
     let (mut refused, mut harmless) = (0, 0);
     for flip in 0..400 {

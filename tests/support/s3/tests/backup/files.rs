@@ -122,7 +122,14 @@ async fn both_stores_keep_serve_list_and_delete_objects() {
 #[tokio::test]
 async fn the_probe_reports_a_lax_store_a_missing_bucket_and_a_wrong_public_endpoint() {
     let folder = tempfile::tempdir().unwrap();
-    let lax = serve_with(folder.path(), "chat", |request| {
+    let root = folder.path().to_owned();
+    let lax = serve_with(folder.path(), "chat", move |request| {
+        // This store accepts any upload, also one that the server behind it refuses.
+        if request.method() == "PUT" {
+            let object = root.join(&request.uri().path()[1..]);
+            std::fs::create_dir_all(object.parent().unwrap()).unwrap();
+            std::fs::write(object, request.body()).unwrap();
+        }
         match request.method() == "PUT" || (request.method() == "GET" && request.uri().query().is_none()) {
             true => Action::ServeThenRespond(response(200, &[], "")),
             false => Action::Serve,
