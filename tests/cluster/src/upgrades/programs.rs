@@ -44,6 +44,12 @@ pub fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     if source.join("README.md").is_file() {
         fs::copy(source.join("README.md"), package.join("README.md")).context("copying the README")?;
     }
+    // That test finds the example by its own path, which is three directories deeper from Cargo 1.100 on.
+    let readme_test = package.join("tests/sdk/readme.rs");
+    if let Ok(text) = fs::read_to_string(&readme_test) {
+        let text = text.replace("ancestors().nth(2)", "ancestors().nth(5)");
+        fs::write(readme_test, text).context("adapting a test")?;
+    }
     let target = released::cache().join("programs");
     // Without a selection of targets, cargo builds the examples as programs, which a test runs.
     succeed(&mut released::cargo("test", &dir.join("Cargo.toml"), &target))?;
