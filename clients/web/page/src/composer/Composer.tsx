@@ -106,7 +106,8 @@ export function Composer({ conversation, access, label, textareaRef, messages, o
 function useDraft(conversation: ConversationId): Draft {
   const client = useClient();
   useChannelList();
-  const isRemote = client.list.get(conversation.group, conversation.channel)?.draft ?? false;
+  // A row that arrives late, as after a new join, also causes a refresh: the draft may have been sent since it was read.
+  const isRemote = client.list.get(conversation.group, conversation.channel)?.draft;
   const refresh = useCallback(() => {
     if (isRemote || draftOf(conversation).text) void fetchDraft(client, conversation);
   }, [client, conversation, isRemote]);
