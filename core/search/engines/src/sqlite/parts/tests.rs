@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
@@ -209,7 +208,7 @@ fn ten_times_the_history_adds_no_cost_to_a_deletion_a_page_or_another_group() {
         let index = Index::new(500_000);
         index.write(1, vec![document(1, "xylophone")], Vec::new());
         index.load(4, batches);
-        index.store.checkpoint(SHARD, Duration::ZERO).unwrap();
+        index.store.checkpoint(SHARD, std::time::Duration::ZERO).unwrap();
         let deletion = io_bytes("wchar:", || {
             index.write(4, Vec::new(), vec![Seq(500)]);
             index.purge();
