@@ -47,6 +47,7 @@ jobs:
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
+          rustup target add aarch64-apple-darwin aarch64-apple-ios aarch64-linux-android x86_64-pc-windows-msvc
       - run: '".ci/$SCRIPT" ${PART:+"$PART"}'
         env:
           SCRIPT: ${{ inputs.script }}
