@@ -77,6 +77,7 @@ tools() {
     at_least 4.4 cmake --version
     at_least 3.15 python3 --version
     at_least 1.27 go version
+    at_least 26 node --version
     at_least 25 java --version
     at_least 3.10 mvn --batch-mode --version
     local missing=()
@@ -85,8 +86,6 @@ tools() {
     command -v git >/dev/null || missing+=(git)
     command -v shellcheck >/dev/null || missing+=(shellcheck)
     command -v curl >/dev/null || missing+=(curl)
-    command -v node >/dev/null || missing+=(nodejs)
-    command -v npm >/dev/null || missing+=(npm)
     command -v php >/dev/null || missing+=(php-cli)
     command -v chromium >/dev/null || missing+=(chromium)
     command -v firefox-esr >/dev/null || missing+=(firefox-esr)
