@@ -16,10 +16,11 @@ const LISTED = `acknowledged addDetached addIndexed addOrDrop admit advance appl
   firstReceivedAt follower handles hasGap hasRemovals headAtSubscribe heading hold holds hooks initialSubscriptions invalidate invalidRows
   isInTransit isLong isOriginal isReceiving isRestart isStopped keepAlive keepOnly latest limited lists load loads lost mark markAlive onLiveEntries
   outgoingChanged pendingWelcome pipe probe processed queue reactionState readAt readOwn received receiveFrame reconcile record refetch refetched
-  release removes requestedAt reread restored resume retain rootPosition run setAudience settings slot stateOf stop subscriptions tearDown threadSync
+  release removes requestedAt reread restored resume retain rootPosition run saveToCache setAudience settings slot stateOf stop subscriptions tearDown threadSync
   toCached transferMs transport truncateBefore typedAt typingState unanswered unresponsive updateIndexes`.split(/\s+/);
 const OTHER_ENTRY = /^(inbox|notifications|push|react)\b/;
-const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
+/** The bundle for React Native has its own copy of the client, with all names. */
+const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts') && !file.startsWith('react-native'));
 
 const read = (file) => readFileSync(`src/${file}`, 'utf8').replace(/\/\*.*?\*\/|(^| )\/\/[^\n]*/gms, '');
 

@@ -7,5 +7,6 @@ rmSync('dist', { recursive: true, force: true });
 const common = { bundle: true, format: 'esm', target: 'es2022', packages: 'external', sourcemap: true, outdir: 'dist', logLevel: 'warning' };
 execFileSync(process.execPath, ['scripts/minify.mjs', 'dist'], { stdio: 'inherit' });
 await build({ ...common, entryPoints: { node: 'src/node.ts', react: 'src/react/index.ts' } });
+await build({ ...common, entryPoints: { 'react-native': 'src/react-native/index.ts' }, inject: ['src/react-native/globals.ts'] });
 execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '--project', 'tsconfig.package.json'], { stdio: 'inherit' });
 for (const licence of ['LICENSE-APACHE', 'LICENSE-MIT']) copyFileSync(`../../${licence}`, licence);

@@ -278,7 +278,7 @@ export class Channel {
     if (this.holders.size > 0) return;
     this.unsubscribe();
     void this.position.report();
-    void this.saveToCache();
+    this.saveToCache();
   }
 
   private unsubscribe(): void {
@@ -476,13 +476,14 @@ export class Channel {
     this.notifyAndSave();
   }
 
-  private async saveToCache(): Promise<void> {
+  /** @internal */
+  saveToCache(): void {
     const { group, name } = this;
     const current = this.timeline.toCached(this.head);
     // An inaccessible channel leaves the cache. So does one that ends in a run, which may have deleted the stored messages.
     if ((this.error && this.error.code !== 'closed') || current?.messages.every(isGone))
-      return retainCached(this.client.store, (...item) => item[0] !== group || item[1] !== name);
-    if (current) await saveCached(this.client.store, [group, name], { ...current, isAnnotated: !this.reactionState.lacksAnnotations });
+      void retainCached(this.client.store, (...item) => item[0] !== group || item[1] !== name);
+    else if (current) void saveCached(this.client.store, [group, name], { ...current, isAnnotated: !this.reactionState.lacksAnnotations });
   }
 
   /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */
@@ -710,7 +711,7 @@ export class Channel {
     this.isSaveScheduled = true;
     this.client.host.after(SAVE_INTERVAL_MS, () => {
       this.isSaveScheduled = false;
-      void this.saveToCache();
+      this.saveToCache();
     });
   }
 }

@@ -360,13 +360,16 @@ export class Connection {
     this.host.after(CHECK_INTERVAL_MS, () => this.checkFailover(session, reason));
   }
 
+  /** Probes the session, and ends any backoff. */
+  probe(): void {
+    this.offlineSince = performance.now();
+    this.wakeRetries();
+    this.session?.probe();
+  }
+
   /** Probes the connection at once when the page returns, the network changes or the machine wakes. */
   private watch(): void {
-    const probe = (): void => {
-      this.offlineSince = performance.now();
-      this.wakeRetries();
-      this.session?.probe();
-    };
+    const probe = (): void => this.probe();
     let last = Date.now();
     const check = (): void => {
       if (this.isClosed) return;
@@ -377,7 +380,8 @@ export class Connection {
       this.host.after(CHECK_INTERVAL_MS, check);
     };
     this.host.after(CHECK_INTERVAL_MS, check);
-    if (typeof window === 'undefined') return;
+    // React Native has a `window`, but no `document`.
+    if (typeof document === 'undefined') return;
     const onVisibilityChange = (): void => {
       if (document.visibilityState === 'visible') probe();
     };

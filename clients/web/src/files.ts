@@ -62,7 +62,7 @@ export function attachmentKind({ mediaType }: Pick<Attachment, 'mediaType'>): At
 }
 
 /** Its text never has the URL, which is a credential. */
-const failure = (reason: string): ThrongError => new ThrongError('transfer_failed', `the transfer failed: ${reason}`, true);
+export const failure = (reason: string): ThrongError => new ThrongError('transfer_failed', `the transfer failed: ${reason}`, true);
 
 function httpOnly(url: string): string {
   if (!/^https?:\/\//i.test(url)) throw failure('the URL is not HTTP');
@@ -80,7 +80,7 @@ export async function fileUrls(client: Client, channelId: ChannelId, position: P
 }
 
 /** One HTTP request. `step` runs a part of it, and ends the request if that stalls or fails, or if the client closes. */
-function transfer(client: Client, outer: AbortSignal | undefined) {
+export function transfer(client: Client, outer: AbortSignal | undefined) {
   const abort = new AbortController();
   const step = async <T>(start: (progressed: () => void) => Promise<T>): Promise<T> => {
     let timer: ReturnType<typeof setTimeout> | undefined;
