@@ -10,7 +10,17 @@ import { edge, until } from './edge.ts';
 /** A phone whose MMKV holds `capacity` characters, and an edge that acknowledges all messages. */
 function phone(t: TestContext) {
   const events = new EventEmitter();
-  const self = { items: new Map<string, string>(), capacity: 1e6, isReadable: true, tokens: 0, sent: [] as string[], errors: [] as string[], events, open };
+  const self = {
+    items: new Map<string, string>(),
+    capacity: 1e6,
+    isReadable: true,
+    tokens: 0,
+    sent: [] as string[],
+    read: [] as number[],
+    errors: [] as string[],
+    events,
+    open,
+  };
   const storage: MmkvLike = {
     getString: (key) => (self.isReadable ? self.items.get(key) : assert.fail('I/O error')),
     set: (key, value) => ([...self.items.values(), value].join('').length > self.capacity ? assert.fail('disk full') : self.items.set(key, value)),
@@ -18,6 +28,9 @@ function phone(t: TestContext) {
     getAllKeys: () => [...self.items.keys()],
   };
   edge(({ name, fields }, say) => {
+    if (name === 'MarkRead') self.read.push(Number(fields.seq));
+    if (name === 'MarkRead') say('ReadUpTo', fields);
+    if (name === 'ReadList' || name === 'Subscribe') say('Error', { request: fields.request, code: 303 });
     if (name === 'Send') say('Ack', { request: fields.request, epoch: 1, seq: self.sent.push(Buffer.from(fields.body).toString()) });
   });
   async function open(currentState: string, more: Partial<NativeOptions> = {}) {
@@ -85,10 +98,13 @@ test('a client connects only in the foreground or for a flush, and only with a n
   device.events.emit('network', { isConnected: true });
   await client.opened();
 
+  // The second position would wait for a timer.
+  client.chat('den', 'a');
+  for (const seq of [1, 2]) client.hasRead('den', 'a', { epoch: 1, seq });
   const sent = client.send('den', 'a', 'then locked');
   device.events.emit('change', 'background');
   await Promise.all([sent, reaches(client, 'background')]);
-  assert.deepEqual([device.sent, device.tokens], [['flushed', 'then locked'], 2]);
+  assert.deepEqual([device.sent, device.read, device.tokens], [['flushed', 'then locked'], [1, 2], 2]);
   client.close();
   assert.deepEqual(device.events.eventNames(), []);
 });
