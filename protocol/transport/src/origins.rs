@@ -37,6 +37,20 @@ impl Origins {
     }
 }
 
+/// Whether `origin` is the URL of the requested `host`. React Native sends that origin with every WebSocket.
+/// An edge serves no pages, so the allowlist has nothing to decide about it.
+pub(crate) fn is_same_origin(origin: &[u8], host: &[u8]) -> bool {
+    [("https://", ":443"), ("http://", ":80")]
+        .into_iter()
+        .any(|(scheme, default_port)| {
+            let port = default_port.as_bytes();
+            origin.strip_prefix(scheme.as_bytes()).is_some_and(|authority| {
+                let authority = authority.strip_suffix(port).unwrap_or(authority);
+                authority.eq_ignore_ascii_case(host.strip_suffix(port).unwrap_or(host))
+            })
+        })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -53,5 +67,25 @@ mod tests {
         origins.set(&["*".to_owned()]);
         assert!(origins.allow(Some(b"null")));
         assert!(Origins::refusal(page).contains("https://Chat.example"));
+    }
+
+    #[test]
+    fn the_same_origin_has_the_host_and_the_port_of_the_request() {
+        for (origin, host, same) in [
+            ("https://Edge.example", "edge.example", true),
+            ("https://edge.example:443", "edge.example", true),
+            ("https://edge.example", "edge.example:443", true),
+            ("http://[::1]:7445", "[::1]:7445", true),
+            ("http://edge.example", "edge.example:443", false),
+            ("http://127.0.0.1:3000", "127.0.0.1:7445", false),
+            ("https://edge.example.evil", "edge.example", false),
+            ("null", "null", false),
+        ] {
+            assert_eq!(
+                is_same_origin(origin.as_bytes(), host.as_bytes()),
+                same,
+                "{origin} at {host}"
+            );
+        }
     }
 }

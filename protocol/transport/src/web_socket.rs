@@ -38,7 +38,7 @@ use crate::accept_pacer::AcceptPacer;
 #[doc(hidden)]
 pub use crate::compat::web_socket::*;
 use crate::link::Link;
-use crate::origins::Origins;
+use crate::origins::{Origins, is_same_origin};
 use crate::server::{AdmittedClient, HandshakeError};
 use crate::socket::BindError;
 use crate::tcp::{TcpRenewal, TcpTls};
@@ -191,7 +191,11 @@ async fn upgrade(
     let mut origin = None;
     let on_request = |request: &Request, response: Response| {
         let headers = request.headers();
-        origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
+        let host = headers.get("host").map(HeaderValue::as_bytes);
+        origin = headers
+            .get("origin")
+            .map(|origin| origin.as_bytes().to_vec())
+            .filter(|origin| !host.is_some_and(|host| is_same_origin(origin, host)));
         select_subprotocol(headers.get("sec-websocket-protocol"), response)
     };
     let outbox = Outbox::default();

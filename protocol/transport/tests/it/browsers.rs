@@ -282,6 +282,14 @@ async fn an_invalid_web_socket_message_closes_the_connection() {
 }
 
 #[tokio::test]
+async fn a_web_socket_whose_origin_is_the_edge_itself_needs_no_listing() {
+    let sockets = Sockets::new();
+    let own = format!("http://{}", sockets.port.local_addr().unwrap());
+    let (_socket, link) = sockets.open(&own).await;
+    assert!(link.is_ok(), "{link:?}");
+}
+
+#[tokio::test]
 async fn a_web_socket_from_an_unlisted_origin_is_refused() {
     let sockets = Sockets::new();
     let (mut socket, refused) = sockets.open("https://evil.example").await;
