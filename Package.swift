@@ -13,7 +13,7 @@ let package = Package(
       swiftSettings: [.enableUpcomingFeature("NonisolatedNonsendingByDefault")]),
     .target(
       name: "ThrongFFI", dependencies: ["throng_ffi"], path: "clients/swift/Sources/ThrongFFI",
-      swiftSettings: [.swiftLanguageMode(.v5)],
+      resources: [.copy("PrivacyInfo.xcprivacy")], swiftSettings: [.swiftLanguageMode(.v5)],
       linkerSettings: [.linkedFramework("Security", .when(platforms: [.iOS, .macOS]))]),
     .systemLibrary(name: "throng_ffi", path: "clients/swift/Sources/throng_ffi"),
   ]

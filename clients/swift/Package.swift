@@ -19,7 +19,8 @@ let package = Package(
             // From Swift 6.2 on, all async methods start on the caller's actor, which keeps the order of calls.
             swiftSettings: [.enableUpcomingFeature("NonisolatedNonsendingByDefault")]),
         .target(
-            name: "ThrongFFI", dependencies: ["throng_ffi"], swiftSettings: [.swiftLanguageMode(.v5)],
+            name: "ThrongFFI", dependencies: ["throng_ffi"], resources: [.copy("PrivacyInfo.xcprivacy")],
+            swiftSettings: [.swiftLanguageMode(.v5)],
             linkerSettings: [.linkedFramework("Security", .when(platforms: [.iOS, .macOS]))]),
         library,
     ]

@@ -1,17 +1,34 @@
 #!/bin/sh
-# Builds throng_ffi.xcframework for iPhones, the simulator and Macs, which the package needs on a Mac. Needs Xcode.
+# Builds throng_ffi.xcframework for iPhones, both simulators and Macs, which the package needs on a Mac. Needs Xcode.
 #
-# Needs: rustup target add aarch64-apple-ios aarch64-apple-ios-sim aarch64-apple-darwin
+# Needs: rustup target add aarch64-apple-ios aarch64-apple-ios-sim x86_64-apple-ios aarch64-apple-darwin
 set -eu
 cd "$(dirname "$0")"
 
-made=.build/throng
-rm -rf "$made" throng_ffi.xcframework && mkdir -p "$made"
+staging=.build/throng
+rm -rf "$staging" throng_ffi.xcframework
+# Xcode copies the headers of all XCFrameworks into one directory, where two top-level module maps would collide.
+mkdir -p "$staging/headers"
+cp -R Sources/throng_ffi "$staging/headers"
+
+# slice NAME TARGET...: one library with the architectures of these targets.
+slice() {
+    directory=$staging/$1
+    shift
+    mkdir "$directory"
+    for target; do
+        library=$(../ffi/library.sh "$target")
+        ./check-symbols.sh "$library"
+        xcrun strip -x -o "$directory/$target.a" "$library"
+    done
+    xcrun lipo -create "$directory"/*-apple-*.a -output "$directory/libthrong_ffi.a"
+}
+slice ios aarch64-apple-ios
+slice simulator aarch64-apple-ios-sim x86_64-apple-ios
+slice macos aarch64-apple-darwin
+
 set --
-for target in aarch64-apple-ios aarch64-apple-ios-sim aarch64-apple-darwin; do
-    library=$(../ffi/library.sh "$target")
-    mkdir -p "$made/$target"
-    strip -S -x -o "$made/$target/libthrong_ffi.a" "$library"
-    set -- "$@" -library "$made/$target/libthrong_ffi.a" -headers Sources/throng_ffi
+for name in ios simulator macos; do
+    set -- "$@" -library "$staging/$name/libthrong_ffi.a" -headers "$staging/headers"
 done
 xcodebuild -create-xcframework "$@" -output throng_ffi.xcframework
