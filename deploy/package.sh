@@ -2,34 +2,61 @@
 # Builds a Debian package, and a tar archive for other systems. Both contain the binary, man pages, shell completions, systemd units,
 # Prometheus alerts, a Grafana dashboard, the history converters and the conformance suite.
 #
-#   deploy/package.sh [--binary PATH] [--out FOLDER]
+#   deploy/package.sh [--machine x86_64|aarch64] [--binary PATH] [--out FOLDER]
 #
 # Without --binary the programs are built first, with the profile `dist`. With it, throng-conformance is taken from the same directory.
+# The packages are for the binary's machine, by default this one. Another one needs its GNU cross-compiler and qemu-user.
 # DEBFULLNAME and DEBEMAIL name the package's maintainer.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+fail() {
+    echo "$1" >&2
+    exit 2
+}
+
 binary=
+machine=
 out=target/package
 while [ $# -gt 0 ]; do
     case $1 in
     --binary) binary=$2 ;;
+    --machine) machine=$2 ;;
     --out) out=$2 ;;
-    *)
-        echo "unknown option $1: deploy/package.sh [--binary PATH] [--out FOLDER]" >&2
-        exit 2
-        ;;
+    *) fail "unknown option $1: deploy/package.sh [--machine x86_64|aarch64] [--binary PATH] [--out FOLDER]" ;;
     esac
     shift 2
 done
-if [ -z "$binary" ]; then
-    cargo build --locked --profile dist --package throng --package throng-conformance --bins
-    binary=${CARGO_TARGET_DIR:-target}/dist/throng
+if [ -n "$binary" ]; then
+    # The field e_machine of the ELF header.
+    case $(od -A n -t x1 -j 18 -N 2 "$binary") in
+    ' 3e 00') found=x86_64 ;;
+    ' b7 00') found=aarch64 ;;
+    *) found=$(uname -m) ;;
+    esac
+    [ "${machine:=$found}" = "$found" ] || fail "$binary is for $found, not for $machine"
 fi
+
+# For another machine: the prefix of its tools, and the emulator in which its binary writes the man pages and configurations.
+prefix='' emulator=()
+if [ "${machine:=$(uname -m)}" != "$(uname -m)" ]; then
+    [[ $machine =~ ^(x86_64|aarch64)$ ]] || fail "--machine is x86_64 or aarch64, not $machine"
+    prefix=$machine-linux-gnu- emulator=("qemu-$machine" -L "/usr/$machine-linux-gnu")
+    for tool in "${prefix}gcc" "qemu-$machine"; do
+        command -v "$tool" >/dev/null || fail "$tool is missing: see \"ARM64\" in docs/operate/install.md"
+    done
+fi
+if [ -z "$binary" ]; then
+    triple=${prefix:+$machine-unknown-linux-gnu}
+    cargo build --locked --profile dist --package throng --package throng-conformance --bins \
+        ${triple:+--target "$triple" --config "target.$triple.linker='${prefix}gcc'"}
+    binary=${CARGO_TARGET_DIR:-target}/${triple:+$triple/}dist/throng
+fi
+throng=("${emulator[@]}" "$binary")
 
 # Installed files are world-readable, regardless of the builder's umask.
 umask 022
-version=$("$binary" --version | cut -d ' ' -f 2)
+version=$("${throng[@]}" --version | cut -d ' ' -f 2)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
@@ -41,10 +68,10 @@ if [ -x "$suite" ]; then
 else
     echo "$suite does not exist: the packages lack the conformance suite" >&2
 fi
-if command -v strip >/dev/null; then
-    strip --strip-debug "$root/usr/bin/"*
+if command -v "${prefix}strip" >/dev/null; then
+    "${prefix}strip" --strip-debug "$root/usr/bin/"*
 fi
-"$binary" manual "$root/usr/share" >/dev/null
+"${throng[@]}" manual "$root/usr/share" >/dev/null
 find "$root/usr/share/man" -type f -exec gzip --best --no-name {} +
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 644 deploy/systemd/throng.sysusers "$root/usr/lib/sysusers.d/throng.conf"
@@ -57,14 +84,13 @@ done
 
 # The example configurations, with the units' absolute paths, so that they work from any working directory.
 for kind in core gateway; do
-    "$binary" config "$kind" |
+    "${throng[@]}" config "$kind" |
         sed -e 's|"throng-data-by-hand/core-{id}"|"/var/lib/throng/core-{id}"|' -e 's|"throng-data/tls"|"/var/lib/throng/tls"|' >"$root/usr/share/throng/$kind.toml"
 done
 # The edge's unit may bind port 443. Like every other address of the examples, it is on loopback until the operator lists the machines.
 sed -i -e 's|^# web_socket = .*|web_socket = "127.0.0.1:443"|' -e '/^listen = "127.0.0.1:7444"/a web_socket = "127.0.0.2:443"' "$root/usr/share/throng/gateway.toml"
 
 mkdir -p "$out"
-machine=$(uname -m)
 tar --create --gzip --owner 0 --group 0 --directory "$root" --file "$out/throng-$version-$machine.tar.gz" usr
 echo "$out/throng-$version-$machine.tar.gz"
 
@@ -72,7 +98,11 @@ if ! command -v dpkg-deb >/dev/null; then
     echo "dpkg-deb is not installed: no Debian package is made" >&2
     exit
 fi
-architecture=$(dpkg --print-architecture)
+case $machine in
+x86_64) architecture=amd64 ;;
+aarch64) architecture=arm64 ;;
+*) architecture=$(dpkg --print-architecture) ;;
+esac
 # Debian's locations for conffiles and zsh completions.
 mkdir -p "$root/etc/throng" "$root/usr/share/zsh/vendor-completions"
 mv "$root/usr/share/throng/"*.toml "$root/etc/throng"

@@ -40,7 +40,8 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "ten minutes for each target; tests/fuzz replays what was found",
     ),
     ("go install", "changes the machine"),
-    ("rustup target add aarch64-apple-ios", "changes the toolchain"),
+    ("rustup target add", "changes the toolchain"),
+    ("apt install gcc-aarch64-linux-gnu", "changes the machine"),
     (
         "clients/swift/package.sh",
         "compiles for minutes; `.ci/release swift` runs it",
