@@ -27,6 +27,7 @@ import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.update
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.supervisorScope
 import kotlinx.coroutines.sync.Mutex
 import kotlinx.coroutines.sync.withLock
 import kotlinx.coroutines.withContext
@@ -225,9 +226,11 @@ class Throng private constructor(
             client.setNetworkAvailable(network.value != null)
             binding =
                 scope.launch {
-                    launch { followNetwork(client) }
-                    launch { followVisibility(client) }
-                    launch { followOutbox(client) }
+                    supervisorScope {
+                        launch { followNetwork(client) }
+                        launch { followVisibility(client) }
+                        launch { followOutbox(client) }
+                    }
                 }
             current.value = Account.SignedIn(user, client)
             Result.success(client)
