@@ -364,6 +364,7 @@ export class Channel {
 
   /**
    * Sends a message. Resolves with the outcome once the cluster has stored or refused it; there is no timeout.
+   * On a closed client it never settles, and the message waits in the store for the next client.
    * A refused message stays in {@link outgoing} until {@link Outbox.again} or {@link Outbox.discard}.
    */
   async send(body: Body, options: SendOptions = {}): Promise<SendOutcome> {

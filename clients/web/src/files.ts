@@ -14,6 +14,8 @@ const PUT_BACKOFF_MS = 500;
 const CHUNK_BYTES = 65_536;
 /** The store's response to a PUT whose earlier attempt has arrived. */
 const ALREADY_STORED = 412;
+/** Client errors that a later request may not get: a timeout, a concurrent write and a rate limit. */
+const TEMPORARY_STATUSES = [408, 409, 429];
 /** The types that a store serves as such, because a browser runs no script in them. */
 const INLINE = /^\s*(audio\/(aac|flac|mp4|mpeg|ogg|wav|webm|x-m4a|x-wav)|image\/(avif|gif|heic|jpeg|png|webp)|video\/(mp4|ogg|quicktime|webm))\s*(;|$)/i;
 
@@ -62,7 +64,7 @@ export function attachmentKind({ mediaType }: Pick<Attachment, 'mediaType'>): At
 }
 
 /** Its text never has the URL, which is a credential. */
-export const failure = (reason: string): ThrongError => new ThrongError('transfer_failed', `the transfer failed: ${reason}`, true);
+export const failure = (reason: string, isTemporary = true): ThrongError => new ThrongError('transfer_failed', `the transfer failed: ${reason}`, isTemporary);
 
 function httpOnly(url: string): string {
   if (!/^https?:\/\//i.test(url)) throw failure('the URL is not HTTP');
@@ -148,7 +150,14 @@ export async function upload(client: Client, channelId: ChannelId, file: Blob, o
   for (let puts = 1; ; puts += 1) {
     const target = await prepareUpload(client, channelId, id, size, mediaType, { signal });
     if (!target) break;
-    if (puts > PUTS_MAX) throw failed;
+    if (puts > PUTS_MAX) {
+      // A request fails alike for an unreadable file and for an outage, so only reading the file tells them apart.
+      const lastByte = file.slice(-1);
+      throw await lastByte.arrayBuffer().then(
+        () => failed,
+        () => failure('the file is unreadable or has changed', false),
+      );
+    }
     const request = transfer(client, signal);
     try {
       const status = await request.step((progressed) =>
@@ -157,7 +166,8 @@ export async function upload(client: Client, channelId: ChannelId, file: Blob, o
           onProgress?.(done, size);
         }),
       );
-      if (status >= 300 && status !== ALREADY_STORED) throw failure(`the store answered HTTP ${status}`);
+      const isRefused = status >= 400 && status < 500 && !TEMPORARY_STATUSES.includes(status);
+      if (status >= 300 && status !== ALREADY_STORED) throw failure(`the store answered HTTP ${status}`, !isRefused);
     } catch (error) {
       failed = error as ThrongError;
       // It rejects at once if the call is aborted or the client closed.

@@ -74,6 +74,8 @@ export class Outbox {
   /** Those of `all` that the cluster has stored, and that wait for their delivery. */
   private readonly acked = new WeakSet<Outgoing>();
   private tabs: BroadcastChannel | undefined;
+  /** The detached store until it is erased, so that a failed sign-out can be repeated. */
+  private unerased: Store | undefined;
   /** The messages of this tick, which are appended to the store together. */
   private batch: { messages: Outgoing[]; stored: Promise<void> } | undefined;
 
@@ -88,8 +90,10 @@ export class Outbox {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
     this.tabs.onmessage = ({ data }: MessageEvent<ChannelId | { isSignedOut: true } | { key: bigint; fate: SendOutcome; isDropped?: boolean }>) => {
-      if ('isSignedOut' in data) this.detach();
-      else if ('fate' in data) this.applyOutcome(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
+      if ('isSignedOut' in data) {
+        this.detach();
+        client.close();
+      } else if ('fate' in data) this.applyOutcome(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
       // This finds the queue empty, unless the other tab was closed before it had sent everything.
       else void this.send(data);
     };
@@ -154,24 +158,26 @@ export class Outbox {
     return pending();
   }
 
-  /** @internal Closes the client and erases its store. The other tabs of the store close too, because their writes would recreate it. */
-  async signOut(): Promise<void> {
-    if (this.name && this.store.erase && typeof BroadcastChannel !== 'undefined') {
+  /** @internal Detaches the store at once, and erases it. The other tabs of the store close, because their writes would recreate it. */
+  async erase(): Promise<void> {
+    this.unerased ??= this.store;
+    const store = this.unerased;
+    if (this.name && store.erase && typeof BroadcastChannel !== 'undefined') {
       // The channel of a closed client is closed.
       const tabs = this.tabs ?? new BroadcastChannel(`throng ${this.name}`);
       tabs.postMessage({ isSignedOut: true });
       tabs.close();
+      this.tabs = undefined;
     }
-    const { store } = this;
     this.detach();
     await afterUpdates(store, async () => store.erase?.());
+    this.unerased = undefined;
   }
 
-  /** Closes the client. Its chats still write when they are released, so it gets a store that the next user cannot see. */
+  /** Chats still write when they are released, so the client gets a store that the next user cannot see. */
   private detach(): void {
     this.store = memoryStore();
     Object.assign(this.client, { store: this.store });
-    this.client.close();
     this.all = [];
     this.changed();
   }
@@ -345,7 +351,7 @@ export class Outbox {
     return true;
   }
 
-  /** Uploads until all files are stored, the cluster refuses one, or the message has left the outbox. */
+  /** Uploads until all files are stored, one is refused or unreadable, or the message has left the outbox. */
   private async uploadFiles(message: Outgoing, signal: AbortSignal): Promise<void> {
     const { client } = this;
     const { progress, ...rest } = message;

@@ -124,6 +124,22 @@ test('a message whose upload is refused stays in the outbox with its file, and c
   assert.deepEqual([state.sent, state.object], [['photo'], DATA]);
 });
 
+test('a file that the store refuses or that is unreadable fails, and does not block the next one', async (t) => {
+  const { client, state } = await town(t, [403, 403, 403]);
+  const { after } = client.host;
+  t.mock.method(client.host, 'after', (ms: number, call: () => void) => after(ms <= 1_500 ? 0 : ms, call));
+  const gone = new Blob([DATA]);
+  t.mock.method(gone, 'slice', () => ({ arrayBuffer: () => Promise.reject(new DOMException('gone', 'NotFoundError')) }));
+  await client.enqueue('town', 'a', 'refused', PHOTO);
+  await client.enqueue('town', 'a', 'gone', { files: [{ file: gone }] });
+  await client.enqueue('town', 'a', 'photo', PHOTO);
+  assert.deepEqual([await client.flush(10_000), state.sent], [0, ['photo']]);
+  assert.deepEqual(
+    client.outbox.all.map(({ refused }) => refused),
+    ['the transfer failed: the store answered HTTP 403', 'the transfer failed: the file is unreadable or has changed'],
+  );
+});
+
 test('the web app removes the metadata of PNG and WebP, except the orientation', async () => {
   const exif = 'II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0secret';
   const clean = async (format: string, file: string): Promise<string> =>

@@ -5,15 +5,16 @@ import { type TestContext, test } from 'node:test';
 import { decode, encode, UriFile } from '../src/react-native/codec.ts';
 import * as globals from '../src/react-native/globals.ts';
 import { type Client, type MmkvLike, type NativeOptions, nativeFile, openClient } from '../src/react-native/index.ts';
-import { edge, until } from './edge.ts';
+import { ANN, edge, until } from './edge.ts';
 
 /** A phone whose MMKV holds `capacity` characters, and an edge that acknowledges all messages. */
-function phone(t: TestContext) {
+function phone(t: TestContext, capabilities?: number[]) {
   const events = new EventEmitter();
   const self = {
     items: new Map<string, string>(),
     capacity: 1e6,
     isReadable: true,
+    isErasable: true,
     tokens: 0,
     sent: [] as string[],
     read: [] as number[],
@@ -24,22 +25,23 @@ function phone(t: TestContext) {
   const storage: MmkvLike = {
     getString: (key) => (self.isReadable ? self.items.get(key) : assert.fail('I/O error')),
     set: (key, value) => ([...self.items.values(), value].join('').length > self.capacity ? assert.fail('disk full') : self.items.set(key, value)),
-    remove: (key) => self.items.delete(key),
+    remove: (key) => (self.isErasable ? self.items.delete(key) : assert.fail('I/O error')),
     getAllKeys: () => [...self.items.keys()],
   };
   edge(({ name, fields }, say) => {
+    if (name === 'PrepareUpload') say('Upload', { ...fields, url: 'http://127.0.0.1/file' });
     if (name === 'MarkRead') self.read.push(Number(fields.seq));
     if (name === 'MarkRead') say('ReadUpTo', fields);
     if (name === 'ReadList' || name === 'Subscribe') say('Error', { request: fields.request, code: 303 });
     if (name === 'Send') say('Ack', { request: fields.request, epoch: 1, seq: self.sent.push(Buffer.from(fields.body).toString()) });
-  });
+  }, capabilities);
   async function open(currentState: string, more: Partial<NativeOptions> = {}) {
     const listen = (name: string, listener: (state: never) => void): (() => void) => {
       events.on(name, listener as () => void);
       return () => events.off(name, listener as () => void);
     };
     const client = await openClient({
-      ...{ user: 'ann', addresses: { webSockets: ['ws://edge/'] }, token: () => `token ${++self.tokens}`, storage: { ...storage } },
+      ...{ user: 'ann', addresses: { webSockets: ['ws://edge/'] }, token: () => `token ${++self.tokens}`, storage },
       appState: { currentState, addEventListener: (name, listener) => ({ remove: listen(name, listener) }) },
       netInfo: { fetch: async () => ({ isConnected: true }), addEventListener: (listener) => listen('network', listener) },
       onStorageError: ({ code }) => self.errors.push(code),
@@ -156,4 +158,87 @@ test('a file that the store cannot keep is refused', async (t) => {
   const client = await phone(t).open('background');
   for (const file of [new Blob(['a']), await nativeFile({ bytes: new Uint8Array(2 ** 20 + 1) })])
     await assert.rejects(client.enqueue('den', 'a', '', { files: [{ file }] }), { code: 'invalid_field' });
+});
+
+test('a queued file that is gone or has another size is refused, but one in an outage is not', async (t) => {
+  const sizes: Record<string, number> = { 'file:///grown': 6, 'file:///intact': 3 };
+  const device = phone(t, [129, 131]);
+  /** Reads the files of `sizes`, and fails all uploads. */
+  class Request {
+    upload = {};
+    status = 0;
+    url = '';
+    response = {};
+    onload?: () => void;
+    onerror?: () => void;
+    onloadend?: () => void;
+    open(_: string, url: string): void {
+      this.url = url;
+    }
+    abort(): void {}
+    send(): void {
+      this.response = { size: sizes[this.url] };
+      (sizes[this.url] ? this.onload : this.onerror)?.();
+      this.onloadend?.();
+    }
+  }
+  Object.assign(globalThis, { XMLHttpRequest: Request });
+  t.after(() => Reflect.deleteProperty(globalThis, 'XMLHttpRequest'));
+  const client = await device.open('active');
+  const { after } = client.host;
+  t.mock.method(client.host, 'after', (ms: number, call: () => void) => after(ms <= 1_500 ? 0 : ms, call));
+  const fileAt = (uri: string) => nativeFile({ uri, size: 3 });
+  for (const uri of ['file:///gone', 'file:///grown']) await client.enqueue('den', 'a', uri, { files: [{ file: await fileAt(uri) }] });
+  assert.deepEqual([await client.flush(10_000), client.outbox.all.map(({ code }) => code)], [0, ['transfer_failed', 'transfer_failed']]);
+  await assert.rejects(client.upload('den', 'a', await fileAt('file:///intact')), { code: 'transfer_failed', isTemporary: true });
+});
+
+test('a failed sign-out can be repeated', async (t) => {
+  const device = phone(t);
+  const client = await device.open('background');
+  await client.enqueue('den', 'a', 'private');
+  device.isErasable = false;
+  await assert.rejects(client.signOutLocally(), { code: 'storage_failed' });
+  device.isErasable = true;
+  await client.signOutLocally();
+  assert.deepEqual([...device.items.keys()], ['throng/device']);
+});
+
+test('a new user of the same name inherits nothing', async (t) => {
+  const device = phone(t);
+  const erased = await device.open('background');
+  await erased.store.set('user', ['ann', ANN - 1n]);
+  await erased.enqueue('den', 'a', 'of the erased user');
+  erased.close();
+  const first = await device.open('active');
+  await assert.rejects(first.opened(), { code: 'closed' });
+  assert.deepEqual([first.state.is === 'closed' && first.state.code, first.outbox.all, [...device.items.keys()]], ['other_user', [], ['throng/device']]);
+  await (await device.open('active')).send('den', 'a', 'of the new user');
+  assert.deepEqual(device.sent, ['of the new user']);
+});
+
+test('closing a client repeats its failed writes', async (t) => {
+  const device = phone(t);
+  const first = await device.open('background');
+  device.capacity = 0;
+  await first.enqueue('den', 'a', 'kept');
+  device.capacity = 1e6;
+  first.close();
+  await (await device.open('active')).flush(10_000);
+  assert.deepEqual(device.sent, ['kept']);
+});
+
+test('a user has one open client per storage', async (t) => {
+  const device = phone(t);
+  const [first, second] = [device.open('background'), device.open('background')];
+  await assert.rejects(second, { code: 'invalid_field', message: /open client/ });
+  (await first).close();
+  await device.open('background');
+});
+
+test('NetInfo is checked, and not waited for', async (t) => {
+  const device = phone(t);
+  await assert.rejects(device.open('active', { netInfo: {} as never }), { code: 'invalid_field' });
+  const client = await device.open('active', { netInfo: { fetch: () => new Promise(() => {}), addEventListener: () => () => {} } });
+  await client.opened();
 });

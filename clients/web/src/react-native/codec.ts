@@ -1,4 +1,5 @@
 // Serializes stored values as text: JSON with type tags, after a checksum. Installed apps hold this format, so it can only be extended.
+import { measure } from './requests.ts';
 
 /** Bounds the arguments of one call. */
 const CHUNK = 4_096;
@@ -15,6 +16,18 @@ export class UriFile {
   /** The client recognizes a file by this method, but never calls it. */
   arrayBuffer(): Promise<ArrayBuffer> {
     return Promise.reject(new TypeError('read this file by its uri'));
+  }
+
+  /** After a failed upload, the client reads a slice to learn whether the file is intact. This one has no content, and rejects unless it is. */
+  slice(): Pick<Blob, 'arrayBuffer'> {
+    return {
+      arrayBuffer: async () => {
+        // Bytes cannot change, and a remote file is unreadable in any outage.
+        const isLocal = !/^(data|https?):/i.test(this.uri);
+        if (isLocal && (await measure(this.uri)) !== this.size) throw new Error('the file has another size');
+        return new ArrayBuffer(0);
+      },
+    };
   }
 }
 

@@ -1,10 +1,10 @@
 // Attachments without `Blob` contents and streams.
 import { ensure, isText } from '../arguments.ts';
 import type { Client } from '../client.ts';
-import { ThrongError } from '../errors.ts';
-import { failure, type LocalFile, type TransferOptions, transfer } from '../files.ts';
+import { type LocalFile, type TransferOptions, transfer } from '../files.ts';
 import { isBytes } from '../wire/encoding.ts';
 import { toBase64, UriFile } from './codec.ts';
+import { get, measure } from './requests.ts';
 
 /** A picker's result, or bytes. An exact `size` saves reading the file once to measure it. */
 export type FileSource = ({ uri: string; size?: number | null | undefined } | { bytes: Uint8Array }) & {
@@ -15,32 +15,6 @@ export type FileSource = ({ uri: string; size?: number | null | undefined } | { 
 
 /** Queued bytes are part of their message's record, and Android's SQLite cannot read a row above 2 MB. */
 const QUEUED_BYTES_MAX = 1_048_576;
-const MEASURE_TIMEOUT_MS = 60_000;
-
-/** Resolves with the response, and rejects if the request fails. */
-function get<T>(url: string, responseType: 'blob' | 'arraybuffer', configure: (request: XMLHttpRequest) => void): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const request = new XMLHttpRequest();
-    request.open('GET', url);
-    request.responseType = responseType;
-    // A local file has the status 0 on iOS.
-    request.onload = () => (request.status < 300 ? resolve(request.response) : reject(failure(`the store answered HTTP ${request.status}`)));
-    request.onerror = request.onabort = request.ontimeout = reject;
-    configure(request);
-    request.send();
-  });
-}
-
-async function measure(uri: string): Promise<number> {
-  try {
-    const blob = await get<Blob & { close?(): void }>(uri, 'blob', (request) => Object.assign(request, { timeout: MEASURE_TIMEOUT_MS }));
-    const { size } = blob;
-    blob.close?.();
-    return size;
-  } catch {
-    throw new ThrongError('invalid_field', `the file cannot be read: ${uri}`);
-  }
-}
 
 /** Makes a file for `upload`, or for the `files` of `enqueue`. It is a `Blob` only to those methods. */
 export async function nativeFile(source: FileSource): Promise<Blob> {

@@ -72,19 +72,42 @@ class NativeClient extends Client {
   }
 }
 
-/** Creates a client with a persistent store and a device id, bound to the app's lifecycle. It does not wait for the network. */
+/** The open client of each user of a storage. A second one would not see its pending messages, and would write after its sign-out. */
+const openClients = new WeakMap<KeyValueStorage, Map<string, Client>>();
+
+/**
+ * Creates a client with a persistent store and a device id, bound to the app's lifecycle. It does not wait for the network.
+ * Rejects with `invalid_field` while the user has an open client on this storage.
+ */
 export async function openClient(options: NativeOptions): Promise<NativeClient> {
   const { addresses, token, user, storage, appState, netInfo, onStorageError = (error) => console.warn(`throng: ${error.message}`) } = options;
   name(user, 'user');
   callback(token, 'token');
   ensure(typeof storage?.getAllKeys === 'function', 'storage', 'AsyncStorage or an MMKV instance');
   ensure(typeof appState?.addEventListener === 'function', 'appState', "React Native's AppState");
+  ensure(netInfo == null || (typeof netInfo.fetch === 'function' && typeof netInfo.addEventListener === 'function'), 'netInfo', 'NetInfo');
   const report: StorageErrorListener = (error) => notify([onStorageError], error);
-  const [device, network] = await Promise.all([options.device ?? deviceId(storage, report), netInfo?.fetch().catch(() => undefined)]);
+  let isOffline = false;
+  // NetInfo may never answer. A late answer also reaches the lifecycle's listener.
+  netInfo?.fetch().then(
+    (network) => {
+      isOffline = network?.isConnected === false;
+    },
+    () => {},
+  );
+  const device = await (options.device ?? deviceId(storage, report));
+  const clients = openClients.get(storage) ?? new Map<string, Client>();
+  if (clients.get(user)?.connection.isClosed === false) throw new ThrongError('invalid_field', `${user} has an open client on this storage: close it first`);
   const store = new KeyValueStore(storage, user, report);
-  const lifecycle = new Lifecycle(appState, netInfo, network?.isConnected === false);
+  const lifecycle = new Lifecycle(appState, netInfo, isOffline);
   const gated = { token: lifecycle.gated(token), addresses: typeof addresses === 'function' ? lifecycle.gated(addresses) : addresses };
   const client = new NativeClient({ ...gated, device, store }, lifecycle);
   lifecycle.attach(client, () => void store.commit());
+  openClients.set(storage, clients.set(user, client));
+  client.connection.onClose(() => {
+    if (clients.get(user) === client) clients.delete(user);
+    // The last chance for the writes that have failed.
+    void store.commit();
+  });
   return client;
 }

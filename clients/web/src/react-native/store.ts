@@ -193,6 +193,8 @@ export class KeyValueStore implements Store {
   }
 
   private async removeAll(start: string): Promise<void> {
-    for (const key of await this.keys(start)) await this.items.removeItem(this.prefix + key);
+    // The owner goes last, so that the remains of a failed erasure are not taken for a later user's.
+    const keys = (await this.keys(start)).sort((a, b) => Number(a === VALUES + USER) - Number(b === VALUES + USER));
+    for (const key of keys) await this.items.removeItem(this.prefix + key);
   }
 }
