@@ -83,9 +83,9 @@ must_contain "$work/build/sample/outputs/mapping/release/seeds.txt" com.sun.jna.
 must_fail 'is not an NDK build' :library:bundleReleaseAar
 for abi in arm64-v8a armeabi-v7a x86_64; do install -D "$THRONG_LIBRARY" "$work/native/jni/$abi/libthrong_ffi.so"; done
 must_fail 'is not an NDK build' :library:verifyNativeLibraries
-# JNA's libraries are real NDK builds. They pass that check, but the substitute SDK still yields no release.
+# Compose's libraries are real NDK builds. They pass that check, but the substitute SDK still yields no release.
 (cd "$run" && jar -xf "$work"/build/sample/outputs/apk/release/*.apk lib)
-for abi in arm64-v8a armeabi-v7a x86_64; do cp "$run/lib/$abi/libjnidispatch.so" "$work/native/jni/$abi/libthrong_ffi.so"; done
+for abi in arm64-v8a armeabi-v7a x86_64; do cp "$run/lib/$abi/libandroidx.graphics.path.so" "$work/native/jni/$abi/libthrong_ffi.so"; done
 must_fail 'against the substitute SDK' :library:bundleReleaseAar
 rm -r "$work/native/jni"
 echo "The Android checks have passed."
