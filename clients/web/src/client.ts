@@ -914,9 +914,7 @@ export class Client {
 
   /** Closes the client and erases its store with all pending messages, without the network. The clients of other tabs with this `storeName` close too. */
   signOutLocally(): Promise<void> {
-    const erased = this.outbox.erase();
-    this.close();
-    return erased;
+    return this.outbox.signOut();
   }
 
   /** With `true`, reports input: the user is active for 60 s, or until a call with `false`. Only changes are sent, and an older edge gets none. */
@@ -1029,13 +1027,8 @@ export class Client {
     return {
       initialSubscriptions: () => this.subscriptions.initialSubscriptions,
       isReceiving: () => this.subscriptions.isReceiving,
-      admit: async ({ user, user_number }) => {
+      admit: async (user) => {
         await Promise.all([restored, this.listSync.restored]);
-        if (this.user === user && this.userNumber && this.userNumber !== user_number && this.store.erase) {
-          // Before the client closes, so that the next one cannot read the old data.
-          await this.outbox.erase().catch((error: Error) => this.warn(`the store was not erased: ${error.message}`));
-          throw new ThrongError('other_user', `the store belonged to an earlier user named ${user}: create a new client`);
-        }
         if (!this.user || this.user === user) return;
         throw new ThrongError('other_user', `the store belongs to ${this.user}, but the token is for ${user}: use one client and one store per user`);
       },

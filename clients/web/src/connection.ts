@@ -18,7 +18,7 @@ export interface Hooks {
   /** Whether a delivery is in transit. */
   isReceiving(): boolean;
   /** Rejects if the client must not act as this user. */
-  admit(welcome: Session['welcome']): Promise<void>;
+  admit(user: string): Promise<void>;
   opened(session: Session): void;
   /** A frame that answers no request. */
   received(message: Message): void;
@@ -296,7 +296,7 @@ export class Connection {
       if (error.code === 'no_connection' || error.code === 'no_answer') this.edges.markUnresponsive();
       throw error;
     });
-    await hooks.admit(session.welcome).catch((error: ThrongError) => {
+    await hooks.admit(session.welcome.user).catch((error: ThrongError) => {
       session.close(new ThrongError('closed', error.message));
       throw error;
     });

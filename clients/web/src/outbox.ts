@@ -90,10 +90,8 @@ export class Outbox {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
     this.tabs.onmessage = ({ data }: MessageEvent<ChannelId | { isSignedOut: true } | { key: bigint; fate: SendOutcome; isDropped?: boolean }>) => {
-      if ('isSignedOut' in data) {
-        this.detach();
-        client.close();
-      } else if ('fate' in data) this.applyOutcome(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
+      if ('isSignedOut' in data) this.detach();
+      else if ('fate' in data) this.applyOutcome(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
       // This finds the queue empty, unless the other tab was closed before it had sent everything.
       else void this.send(data);
     };
@@ -158,8 +156,8 @@ export class Outbox {
     return pending();
   }
 
-  /** @internal Detaches the store at once, and erases it. The other tabs of the store close, because their writes would recreate it. */
-  async erase(): Promise<void> {
+  /** @internal Closes the client and erases its store. The other tabs of the store close too, because their writes would recreate it. */
+  async signOut(): Promise<void> {
     this.unerased ??= this.store;
     const store = this.unerased;
     if (this.name && store.erase && typeof BroadcastChannel !== 'undefined') {
@@ -167,17 +165,17 @@ export class Outbox {
       const tabs = this.tabs ?? new BroadcastChannel(`throng ${this.name}`);
       tabs.postMessage({ isSignedOut: true });
       tabs.close();
-      this.tabs = undefined;
     }
     this.detach();
     await afterUpdates(store, async () => store.erase?.());
     this.unerased = undefined;
   }
 
-  /** Chats still write when they are released, so the client gets a store that the next user cannot see. */
+  /** Closes the client. Its chats still write when they are released, so it gets a store that the next user cannot see. */
   private detach(): void {
     this.store = memoryStore();
     Object.assign(this.client, { store: this.store });
+    this.client.close();
     this.all = [];
     this.changed();
   }

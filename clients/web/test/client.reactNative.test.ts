@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { decode, encode, UriFile } from '../src/react-native/codec.ts';
 import * as globals from '../src/react-native/globals.ts';
 import { type Client, type MmkvLike, type NativeOptions, nativeFile, openClient } from '../src/react-native/index.ts';
-import { ANN, edge, until } from './edge.ts';
+import { edge, until } from './edge.ts';
 
 /** A phone whose MMKV holds `capacity` characters, and an edge that acknowledges all messages. */
 function phone(t: TestContext, capabilities?: number[]) {
@@ -202,19 +202,6 @@ test('a failed sign-out can be repeated', async (t) => {
   device.isErasable = true;
   await client.signOutLocally();
   assert.deepEqual([...device.items.keys()], ['throng/device']);
-});
-
-test('a new user of the same name inherits nothing', async (t) => {
-  const device = phone(t);
-  const erased = await device.open('background');
-  await erased.store.set('user', ['ann', ANN - 1n]);
-  await erased.enqueue('den', 'a', 'of the erased user');
-  erased.close();
-  const first = await device.open('active');
-  await assert.rejects(first.opened(), { code: 'closed' });
-  assert.deepEqual([first.state.is === 'closed' && first.state.code, first.outbox.all, [...device.items.keys()]], ['other_user', [], ['throng/device']]);
-  await (await device.open('active')).send('den', 'a', 'of the new user');
-  assert.deepEqual(device.sent, ['of the new user']);
 });
 
 test('closing a client repeats its failed writes', async (t) => {

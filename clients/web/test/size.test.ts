@@ -12,11 +12,11 @@ import type { InboxItem } from '../src/wire/schema.ts';
 import { edge, message } from './edge.ts';
 
 /** The most bytes, gzipped, of the package's client with its worker. */
-const BYTES_MAX = 58_400;
+const BYTES_MAX = 58_300;
 /** The same for the parser of `@throng/client/push`, in a service worker's bundle. */
 const PARSER_BYTES_MAX = 1_000;
 /** The same for the files that the web app loads before it shows a message. */
-const APP_BYTES_MAX = 183_500;
+const APP_BYTES_MAX = 183_400;
 
 test('the client is small, and its minified entry points work together', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'throng-size-'));
