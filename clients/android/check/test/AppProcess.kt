@@ -1,6 +1,7 @@
 package throng.sample
 
 import android.app.Activity
+import android.app.NotificationManager
 import android.content.Context
 import android.graphics.Bitmap
 import android.graphics.Canvas
@@ -107,6 +108,8 @@ abstract class AppProcess {
 
     val app get() = RuntimeEnvironment.getApplication() as SampleApp
 
+    val notifications: NotificationManager get() = app.getSystemService(NotificationManager::class.java)
+
     val network get() = Shadow.extract<SwitchableNetwork>(app.getSystemService(Context.CONNECTIVITY_SERVICE))
 
     fun command(vararg arguments: String): String {
@@ -136,8 +139,11 @@ abstract class AppProcess {
         }
     }
 
-    fun awaitWork(name: String, state: WorkInfo.State) =
-        await { WorkManager.getInstance(app).getWorkInfosForUniqueWorkFlow("throng.$name").first { it.singleOrNull()?.state == state } }
+    fun awaitWork(name: String, state: WorkInfo.State, attempts: Int = 0) =
+        await {
+            val jobs = WorkManager.getInstance(app).getWorkInfosForUniqueWorkFlow("throng.$name")
+            jobs.first { it.size == 1 && it[0].state == state && it[0].runAttemptCount >= attempts }
+        }
 
     fun awaitNodes(matcher: SemanticsMatcher, count: Int = 1) =
         compose.waitUntil("$count of ${matcher.description}", TIMEOUT_MS) { compose.onAllNodes(matcher).fetchSemanticsNodes().size == count }
@@ -168,5 +174,5 @@ abstract class AppProcess {
         app.noBackupFilesDir.copyRecursively(SAVED_FILES)
     }
 
-    fun Client.countOf(text: String) = await { history("club", "hiking").entries.count { it.text == text } }
+    fun Client.countOf(text: String, channel: String = "hiking") = await { history("club", channel).entries.count { it.text == text } }
 }

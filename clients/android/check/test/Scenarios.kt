@@ -1,8 +1,8 @@
 package throng.sample
 
+import android.Manifest.permission.ACCESS_LOCAL_NETWORK
 import android.app.Activity
 import android.app.Notification
-import android.app.NotificationManager
 import android.app.RemoteInput
 import android.content.Intent
 import android.graphics.Bitmap
@@ -28,11 +28,26 @@ import org.robolectric.Shadows.shadowOf
 import org.robolectric.annotation.Config
 import throng.Push
 import throng.State
+import throng.android.Account
 import throng.android.Throng
+import java.io.ByteArrayOutputStream
 import java.io.File
 import java.time.Duration
 
 private val PICTURE = hasContentDescription("picture.png")
+private val TEST_PUSH = Push.parse("""{"id":"test","title":"throng","body":"A test"}""")!!
+
+/** Runs [block] while the store cannot be opened, and leaves the account as [Account.Failed]. */
+private fun AppProcess.withBrokenStore(block: () -> Unit) {
+    val account = await { Throng.instance.account.first() } as Account.SignedIn
+    await { account.client.disconnect() }
+    val store = app.noBackupFilesDir.resolve("throng/store")
+    val intact = store.resolveSibling("intact")
+    assertTrue(store.renameTo(intact) && store.createNewFile())
+    assertTrue(await { runCatching { Throng.instance.signIn(account.user) } }.isFailure)
+    block()
+    assertTrue(store.delete() && intact.renameTo(store))
+}
 
 class FirstStartTest : AppProcess() {
     @Test
@@ -50,6 +65,8 @@ class FirstStartTest : AppProcess() {
         command("ctl", "api", "PATCH", "/v1/users/bob/profile", """{"display_name": "Bob Okafor"}""")
         network.switch(true)
         val screen = Robolectric.buildActivity(MainActivity::class.java).setup()
+        assertEquals(listOf(ACCESS_LOCAL_NETWORK), shadowOf(screen.get()).lastRequestedPermission.requestedPermissions.toList())
+        shadowOf(screen.get()).nextStartedActivityForResult
         type("ann", hasText("User"))
         type(token("ann"), hasText("Token"))
         click("Sign in")
@@ -58,6 +75,8 @@ class FirstStartTest : AppProcess() {
         val client = await { Throng.instance.client()!! }
         awaitWork("device", WorkInfo.State.SUCCEEDED)
         assertEquals("0001", await { client.devices() }.single().tokenHint)
+        screen.get().onUserInteraction()
+        compose.waitUntil(TIMEOUT_MS) { Regex("active\":\\s*true") in command("ctl", "api", "GET", "/v1/users/ann/devices") }
 
         click("hiking")
         awaitText("Bob Okafor")
@@ -140,8 +159,6 @@ class FirstStartTest : AppProcess() {
 
 /** No activity starts in this process. */
 class WorkerStartTest : AppProcess() {
-    private val notifications get() = app.getSystemService(NotificationManager::class.java)
-
     @Test
     fun deliversRepliesAndSwitchesUsers() {
         val bob = connect("bob")
@@ -166,12 +183,26 @@ class WorkerStartTest : AppProcess() {
         await { client.outbox.first { it.isNotEmpty() } }
         awaitWork("outbox", WorkInfo.State.ENQUEUED)
         saveFiles()
+        // Android 8 leaves this after a kill during a write.
+        SAVED_FILES.resolve("throng/installation.properties").run { assertTrue(renameTo(File("$path.bak"))) }
         network.switch(true)
         awaitWork("outbox", WorkInfo.State.SUCCEEDED)
         awaitWork("device", WorkInfo.State.SUCCEEDED)
         await { client.state.first { it is State.Waiting } }
-        assertEquals(0, notifications.activeNotifications.size)
+        val answered = notifications.activeNotifications.single().notification
+        assertEquals(listOf("Eight is fine"), answered.extras.getCharSequenceArray(Notification.EXTRA_REMOTE_INPUT_HISTORY)?.map { "$it" })
+        assertTrue(answered.timeoutAfter > 0 && answered.flags and Notification.FLAG_ONLY_ALERT_ONCE != 0)
+
+        network.switch(false)
+        await { client.enqueue("club", "books", "Written before the failure") }
+        awaitWork("outbox", WorkInfo.State.ENQUEUED)
+        withBrokenStore {
+            network.switch(true)
+            awaitWork("outbox", WorkInfo.State.ENQUEUED, attempts = 1)
+        }
         reply(action, "Eight is fine")
+        awaitWork("outbox", WorkInfo.State.SUCCEEDED)
+        assertEquals(1, bob.countOf("Written before the failure", "books"))
         assertEquals(1, bob.countOf("Eight is fine"))
         val ann = connect("ann")
         assertEquals("0002", await { ann.devices() }.single().tokenHint)
@@ -185,8 +216,21 @@ class WorkerStartTest : AppProcess() {
         reply(action, "From the previous user")
         assertEquals(0, bob.countOf("From the previous user"))
 
+        notifications.cancelAll()
+        await { app.showPush(TEST_PUSH) }
+        assertEquals("test", notifications.activeNotifications.single().tag)
+        await { app.signIn("cat", token("cat")) }
+        assertEquals(0, await { bob.devices() }.size)
+        assertEquals(0, notifications.activeNotifications.size)
+
         network.switch(false)
-        await { throng.client()!!.enqueue("club", "hiking", "Discarded") }
+        withBrokenStore {}
+        val reopened = await { throng.client()!! }
+        val photo = sidewaysPhoto()
+        await { app.enqueuePicture(reopened, "club", "hiking", Uri.fromFile(photo)) }
+        val sent = await { reopened.outbox.first { it.isNotEmpty() } }.single().attachments.single()
+        assertEquals(40 to 60, sent.width to sent.height)
+        assertEquals(40 to 60, decodePreview(photo)?.run { width to height })
         assertFalse(await { throng.signOut(kotlin.time.Duration.ZERO) })
         assertEquals(
             listOf("installation.properties"),
@@ -195,6 +239,13 @@ class WorkerStartTest : AppProcess() {
                 .list()!!
                 .toList(),
         )
+    }
+
+    /** A JPEG of 60 by 40 pixels, whose EXIF data asks for a quarter turn. */
+    private fun sidewaysPhoto(): File {
+        val jpeg = ByteArrayOutputStream().also { Bitmap.createBitmap(60, 40, Bitmap.Config.ARGB_8888).compress(Bitmap.CompressFormat.JPEG, 90, it) }
+        val header = "ffd8ffe100224578696600004d4d002a00000008000101120003000000010006000000000000".hexToByteArray()
+        return RUN.resolve("sideways.jpg").apply { writeBytes(header + jpeg.toByteArray().drop(2)) }
     }
 
     /** Sends the action's intent as the system does, and waits until the receiver has finished. */
@@ -212,7 +263,7 @@ class WorkerStartTest : AppProcess() {
 @Config(sdk = [26])
 class OfflineStartTest : AppProcess() {
     @Test
-    fun showsTheStoreAndResendsOnce() {
+    fun showsTheStoreResendsOnceAndObeysTheBackEnd() {
         val screen = Robolectric.buildActivity(MainActivity::class.java).setup()
         awaitText("cooking")
         click("hiking")
@@ -224,5 +275,19 @@ class OfflineStartTest : AppProcess() {
         awaitNodes(PICTURE)
         awaitWork("outbox", WorkInfo.State.SUCCEEDED)
         assertEquals(1, connect("bob").countOf("Eight is fine"))
+
+        screen.pause().stop()
+        shadowOf(Looper.getMainLooper()).idleFor(Duration.ofSeconds(1))
+        withBrokenStore {}
+        screen.restart().resume()
+        awaitText("Connected")
+
+        await { app.showPush(TEST_PUSH) }
+        assertTrue(app.pictureCache.exists())
+        command("ctl", "api", "POST", "/v1/users/ann/sign-out")
+        awaitNodes(hasText("Sign in again", substring = true))
+        assertEquals(0, notifications.activeNotifications.size)
+        assertFalse(app.pictureCache.exists())
+        assertFalse(app.noBackupFilesDir.resolve("throng/store").exists())
     }
 }

@@ -11,6 +11,7 @@ import androidx.work.OneTimeWorkRequest
 import androidx.work.WorkManager
 import androidx.work.WorkerParameters
 import androidx.work.await
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.withTimeoutOrNull
 import throng.ThrongException
 import kotlin.time.Duration.Companion.minutes
@@ -56,11 +57,14 @@ internal class DeviceWorker(
     }
 }
 
-/** After a permanent error, the next sign-in or start of the app schedules the job again. */
+/** A local failure, such as a full disk, is retried. After a permanent refusal, the next sign-in or start of the app schedules the job again. */
 private inline fun attempt(isDone: () -> Boolean): ListenableWorker.Result =
     try {
         if (isDone()) ListenableWorker.Result.success() else ListenableWorker.Result.retry()
-    } catch (error: ThrongException) {
-        Log.w(TAG, "background work has failed: ${error.code}", error)
-        if (error.isTemporary) ListenableWorker.Result.retry() else ListenableWorker.Result.failure()
+    } catch (cancelled: CancellationException) {
+        throw cancelled
+    } catch (error: Exception) {
+        Log.w(TAG, "background work has failed", error)
+        val isPermanent = error is ThrongException && !error.isTemporary && error.code != "local"
+        if (isPermanent) ListenableWorker.Result.failure() else ListenableWorker.Result.retry()
     }

@@ -3,6 +3,7 @@ package throng.android
 import android.util.AtomicFile
 import throng.Client
 import java.io.File
+import java.io.FileNotFoundException
 import java.io.IOException
 import java.nio.file.Path
 import java.util.Base64
@@ -33,7 +34,12 @@ internal class Installation(
     private var saved = Properties()
 
     init {
-        if (file.baseFile.exists()) file.openRead().use(saved::load)
+        try {
+            // Before Android 11, a kill during a write leaves only a backup, which this restores.
+            file.openRead().use(saved::load)
+        } catch (error: FileNotFoundException) {
+            if (file.baseFile.exists()) throw error
+        }
         // Completes a sign-out that a kill has interrupted.
         if (user == null) storeDirectory.deleteRecursively()
     }

@@ -10,7 +10,6 @@ import android.content.Intent
 import android.graphics.drawable.Icon
 import android.net.Uri
 import android.os.Build
-import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.withTimeoutOrNull
 import throng.Push
@@ -27,6 +26,9 @@ internal class ReplyReceiver : BroadcastReceiver() {
 
         /** Android gives a receiver ten seconds. The worker continues after that. */
         private val DEADLINE = 8.seconds
+
+        /** How long a notification stays after its reply. */
+        private val LINGER = 2.seconds
 
         fun action(context: Context, user: String, push: Push, label: CharSequence, notificationId: Int): Notification.Action {
             // Intents that differ only in their extras would share one PendingIntent.
@@ -54,15 +56,14 @@ internal class ReplyReceiver : BroadcastReceiver() {
                 ?.toString()
                 .orEmpty()
         val id = intent.getIntExtra(NOTIFICATION, 0)
-        val manager = context.getSystemService(NotificationManager::class.java)
         val throng = Throng.instance
         val broadcast = goAsync()
         val reply =
             throng.scope.launch {
-                val account = throng.account.first()
+                val account = throng.reopenedAccount()
                 // A notification that has outlived its user's sign-in must not send as the next user.
                 val isStale = account == Account.SignedOut || (account is Account.SignedIn && account.user != intent.getStringExtra(USER))
-                if (isStale) return@launch manager.cancel(push.id, id)
+                if (isStale) return@launch context.updateNotification(push.id, id) { setTimeoutAfter(1) }
                 val client = (account as? Account.SignedIn)?.client?.takeIf { text.isNotBlank() }
                 var isSaved = false
                 try {
@@ -70,16 +71,23 @@ internal class ReplyReceiver : BroadcastReceiver() {
                     isSaved = true
                     throng.work.flushOutbox(replace = true)
                 } finally {
-                    if (isSaved) manager.cancel(push.id, id) else manager.repost(push.id, id)
+                    // Without a saved reply the notification stays, so that the user can try again.
+                    context.updateNotification(push.id, id) {
+                        if (isSaved) setRemoteInputHistory(arrayOf(text)).setTimeoutAfter(LINGER.inWholeMilliseconds)
+                    }
                 }
                 client.flush(DEADLINE)
             }
         throng.scope.launch { withTimeoutOrNull(DEADLINE) { reply.join() } }.invokeOnCompletion { broadcast.finish() }
     }
 
-    /** Ends the notification's progress indicator, so that the user can try again. */
-    private fun NotificationManager.repost(tag: String, id: Int) {
-        activeNotifications.find { it.tag == tag && it.id == id }?.let { notify(tag, id, it.notification) }
+    /** Silently ends the notification's progress indicator. From Android 9, `cancel` does not remove a notification that awaits this update. */
+    private fun Context.updateNotification(tag: String, id: Int, change: Notification.Builder.() -> Unit) {
+        val manager = getSystemService(NotificationManager::class.java)
+        val shown = manager.activeNotifications.find { it.tag == tag && it.id == id } ?: return
+        val builder = Notification.Builder.recoverBuilder(this, shown.notification)
+        builder.setOnlyAlertOnce(true).change()
+        manager.notify(tag, id, builder.build())
     }
 
     /** A repeated broadcast gets the same key, so the cluster stores the reply once. */

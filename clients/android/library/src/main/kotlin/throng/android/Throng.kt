@@ -54,7 +54,7 @@ sealed interface Account {
         val client: Client,
     ) : Account
 
-    /** The client could not start, as with a full disk or an invalid CA. [Throng.signIn] tries again. */
+    /** The client could not start, as with a full disk or an invalid CA. Each use of the client, and each return to the app, tries again. */
     data class Failed(
         val user: String,
         val error: Exception,
@@ -122,9 +122,9 @@ class Throng private constructor(
             emitAll(current.filterNotNull())
         }
 
-    /** The signed-in user's client; null if there is no user. It throws the error of [Account.Failed]. */
+    /** The signed-in user's client; null if there is no user. After [Account.Failed] it opens the store again, and throws if that fails. */
     suspend fun client(): Client? =
-        when (val account = account.first()) {
+        when (val account = reopenedAccount()) {
             is Account.SignedIn -> account.client
             is Account.Failed -> throw account.error
             Account.SignedOut -> null
@@ -132,7 +132,8 @@ class Throng private constructor(
 
     /**
      * Signs a user in until [signOut], also across restarts. It does not wait for the network. Another user's store is deleted first, with its
-     * outbox. For the same user it keeps the store, and replaces only a client that has closed, as after an invalid token.
+     * outbox. For the same user it keeps the store, and replaces only a client that has closed, as after a suspension. If the back end has
+     * signed the user out or erased them, call [signOut] first: the name may now belong to someone else.
      */
     suspend fun signIn(user: String): Client =
         locked {
@@ -165,13 +166,19 @@ class Throng private constructor(
 
     /**
      * Creates a direct-reply action for the notification with the tag `push.id` and [notificationId]. The reply goes into the outbox, and the
-     * notification is then cancelled. Returns null if no user is signed in, or the push has no message.
+     * notification then disappears. Returns null if no user is signed in, or the push has no message.
      */
     suspend fun replyAction(push: Push, label: CharSequence, notificationId: Int = 0): Notification.Action? =
         locked { installation.user }?.takeIf { push.message != null }?.let { ReplyReceiver.action(context, it, push, label, notificationId) }
 
     /** Keeps the client connected while [block] runs, also in the background. Returns null if no user is signed in. Set a timeout around it. */
     suspend fun <T> withConnection(block: suspend (Client) -> T): T? = client()?.let { holding { block(it) } }
+
+    /** The account, after another attempt to open a client that has failed. */
+    internal suspend fun reopenedAccount(): Account {
+        if (current.value is Account.Failed) locked { restore() }
+        return account.first()
+    }
 
     internal suspend fun pushRegistration(): PushRegistration? = locked { installation.push }
 
@@ -212,10 +219,11 @@ class Throng private constructor(
                 if (installation.user != null && installation.push != null) work.registerDevice()
             }
         }
+        scope.launch { isVisible.collect { if (it && current.value is Account.Failed) locked { restore() } } }
     }
 
     private suspend fun restore() {
-        if (current.value != null) return
+        if (current.value != null && current.value !is Account.Failed) return
         val user = installation.user
         if (user == null) current.value = Account.SignedOut else open(user)
     }

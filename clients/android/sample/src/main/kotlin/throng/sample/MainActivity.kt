@@ -1,5 +1,8 @@
 package throng.sample
 
+import android.Manifest.permission.ACCESS_LOCAL_NETWORK
+import android.content.pm.PackageManager.PERMISSION_GRANTED
+import android.os.Build
 import android.os.Bundle
 import android.widget.Toast
 import androidx.activity.ComponentActivity
@@ -39,6 +42,7 @@ import androidx.compose.runtime.collectAsState
 import androidx.compose.runtime.getValue
 import androidx.compose.runtime.key
 import androidx.compose.runtime.mutableStateOf
+import androidx.compose.runtime.remember
 import androidx.compose.runtime.saveable.rememberSaveable
 import androidx.compose.runtime.setValue
 import androidx.compose.ui.Alignment
@@ -47,13 +51,17 @@ import androidx.compose.ui.platform.LocalContext
 import androidx.compose.ui.res.painterResource
 import androidx.compose.ui.text.style.TextOverflow
 import androidx.compose.ui.unit.dp
+import androidx.lifecycle.lifecycleScope
 import kotlinx.coroutines.MainScope
+import kotlinx.coroutines.flow.catch
+import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
 import throng.Client
 import throng.ListedChannel
 import throng.Push
 import throng.PushedMessage
 import throng.State
+import throng.ThrongException
 import throng.android.Account
 import throng.android.Throng
 
@@ -61,22 +69,35 @@ class MainActivity : ComponentActivity() {
     override fun onCreate(savedInstanceState: Bundle?) {
         super.onCreate(savedInstanceState)
         enableEdgeToEdge()
+        if (savedInstanceState == null) requestLocalNetwork()
         val tapped = Push.parse(intent.getStringExtra(Push.KEY))?.message
         setContent {
             MaterialTheme(if (isSystemInDarkTheme()) darkColorScheme() else lightColorScheme()) {
                 Surface(Modifier.fillMaxSize()) {
                     Box(Modifier.safeDrawingPadding()) {
                         val account by Throng.instance.account.collectAsState(null)
+                        val signOutReason by (application as SampleApp).signOutReason.collectAsState()
                         when (val current = account) {
                             is Account.SignedIn -> key(current.user) { Home(current.client, tapped) }
                             is Account.Failed -> SignIn(current.error.message)
-                            Account.SignedOut -> SignIn(null)
+                            Account.SignedOut -> SignIn(signOutReason)
                             null -> Unit
                         }
                     }
                 }
             }
         }
+    }
+
+    override fun onUserInteraction() {
+        super.onUserInteraction()
+        lifecycleScope.launch { (Throng.instance.account.first() as? Account.SignedIn)?.client?.setActive() }
+    }
+
+    /** From Android 17, a cluster on the local network is unreachable without this permission. */
+    private fun requestLocalNetwork() {
+        if (Build.VERSION.SDK_INT < 37 || checkSelfPermission(ACCESS_LOCAL_NETWORK) == PERMISSION_GRANTED) return
+        requestPermissions(arrayOf(ACCESS_LOCAL_NETWORK), 0)
     }
 }
 
@@ -105,9 +126,12 @@ private fun SignIn(error: String?) {
 private fun Home(client: Client, tapped: PushedMessage?) {
     val perform = rememberActions()
     val state by client.state.collectAsState(null)
-    val channels by client.channels.collectAsState(emptyList())
+    // The list fails when the cluster closes the client, and the state has the reason.
+    val channels by remember(client) { client.channels.catch { if (it !is ThrongException) throw it } }.collectAsState(emptyList())
     var open by rememberSaveable { mutableStateOf(tapped?.let { it.group to it.channel }) }
-    (state as? State.Closed)?.takeIf { it.code != null }?.let { return SignIn(it.why) }
+    val closed = state as? State.Closed
+    if (closed?.code == "token_invalid") return // SampleApp is signing the user out.
+    if (closed?.code != null) return SignIn(closed.why)
     BackHandler(open != null) { open = null }
     Column {
         Row(Modifier.height(64.dp).padding(horizontal = 4.dp), verticalAlignment = Alignment.CenterVertically) {

@@ -1,7 +1,11 @@
 package throng.sample
 
 import android.content.Context
+import android.graphics.Bitmap
 import android.graphics.BitmapFactory
+import android.graphics.Matrix
+import android.graphics.RectF
+import android.media.ExifInterface
 import android.net.Uri
 import androidx.compose.foundation.Image
 import androidx.compose.foundation.background
@@ -58,7 +62,8 @@ suspend fun Context.enqueuePicture(client: Client, group: String, channel: Strin
             checkNotNull(contentResolver.openInputStream(uri)).use { input -> copy.outputStream().use(input::copyTo) }
             val bounds = readBounds(copy)
             val type = checkNotNull(bounds.outMimeType) { "This file is not a picture" }
-            val picture = LocalFile(copy.toPath(), type, "picture.${type.substringAfter('/')}", bounds.outWidth, bounds.outHeight)
+            val upright = RectF(0f, 0f, bounds.outWidth.toFloat(), bounds.outHeight.toFloat()).also { readOrientation(copy).mapRect(it) }
+            val picture = LocalFile(copy.toPath(), type, "picture.${type.substringAfter('/')}", upright.width().toInt(), upright.height().toInt())
             client.enqueue(group, channel, "", listOf(picture))
         } finally {
             copy.delete()
@@ -67,7 +72,28 @@ suspend fun Context.enqueuePicture(client: Client, group: String, channel: Strin
 
 private fun readBounds(file: File) = BitmapFactory.Options().apply { inJustDecodeBounds = true }.also { BitmapFactory.decodeFile(file.path, it) }
 
-private fun decodePreview(file: File): ImageBitmap? {
+/** A camera stores the pixels as its sensor is mounted. Returns the transformation that shows them upright. */
+private fun readOrientation(file: File): Matrix {
+    val exif = runCatching { file.inputStream().buffered().use { ExifInterface(it) } }.getOrNull()
+    val (degrees, isMirrored) =
+        when (exif?.getAttributeInt(ExifInterface.TAG_ORIENTATION, ExifInterface.ORIENTATION_NORMAL)) {
+            ExifInterface.ORIENTATION_FLIP_HORIZONTAL -> 0f to true
+            ExifInterface.ORIENTATION_ROTATE_90 -> 90f to false
+            ExifInterface.ORIENTATION_TRANSPOSE -> 90f to true
+            ExifInterface.ORIENTATION_ROTATE_180 -> 180f to false
+            ExifInterface.ORIENTATION_FLIP_VERTICAL -> 180f to true
+            ExifInterface.ORIENTATION_ROTATE_270 -> 270f to false
+            ExifInterface.ORIENTATION_TRANSVERSE -> 270f to true
+            else -> 0f to false
+        }
+    return Matrix().apply {
+        setRotate(degrees)
+        if (isMirrored) postScale(-1f, 1f)
+    }
+}
+
+internal fun decodePreview(file: File): ImageBitmap? {
     val options = BitmapFactory.Options().apply { inSampleSize = readBounds(file).run { maxOf(outWidth, outHeight) / PREVIEW_PIXELS } }
-    return BitmapFactory.decodeFile(file.path, options)?.asImageBitmap()
+    val stored = BitmapFactory.decodeFile(file.path, options) ?: return null
+    return Bitmap.createBitmap(stored, 0, 0, stored.width, stored.height, readOrientation(file), true).asImageBitmap()
 }

@@ -8,13 +8,26 @@ import android.app.PendingIntent
 import android.content.Intent
 import android.os.Bundle
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.MainScope
+import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.flow.collectLatest
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.last
+import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
+import throng.Client
 import throng.Push
+import throng.State
+import throng.android.Account
 import throng.android.Throng
 
 open class SampleApp : Application() {
     private val notifications get() = getSystemService(NotificationManager::class.java)
     private val tokenFile get() = noBackupFilesDir.resolve("token")
+
+    /** Why the cluster has ended the last sign-in; null if it has not. */
+    val signOutReason = MutableStateFlow<String?>(null)
 
     override fun onCreate() {
         super.onCreate()
@@ -25,21 +38,36 @@ open class SampleApp : Application() {
             serverName = getString(R.string.server_name).ifEmpty { null },
         ) { tokenFile.readText() } // Replace this pasted token with a request to your back end.
         notifications.createNotificationChannel(NotificationChannel("messages", "Messages", NotificationManager.IMPORTANCE_HIGH))
+        MainScope().launch { Throng.instance.account.collectLatest { if (it is Account.SignedIn) signOutWhenRevoked(it.client) } }
+    }
+
+    /** The name of an erased user can pass to another person, who must not inherit the store and its outbox. */
+    private suspend fun signOutWhenRevoked(client: Client) {
+        val closed = client.state.last() as State.Closed
+        if (closed.code == "token_invalid") runCatching { signOut("Sign in again: ${closed.why}") }
     }
 
     suspend fun signIn(user: String, token: String) {
+        val previous =
+            when (val account = Throng.instance.account.first()) {
+                is Account.SignedIn -> account.user
+                is Account.Failed -> account.user
+                Account.SignedOut -> null
+            }
+        // Removing the device needs the previous user's token.
+        if (previous != null && previous != user) signOut()
         withContext(Dispatchers.IO) { tokenFile.writeText(token) }
         Throng.instance.signIn(user)
     }
 
-    suspend fun signOut() {
-        Throng.instance.signOut()
-        notifications.cancelAll()
-        withContext(Dispatchers.IO) {
+    suspend fun signOut(reason: String? = null) =
+        withContext(Dispatchers.IO + NonCancellable) {
+            Throng.instance.signOut()
+            notifications.cancelAll()
             tokenFile.delete()
             pictureCache.deleteRecursively()
+            signOutReason.value = reason
         }
-    }
 
     /** Call it from your push service, such as `FirebaseMessagingService.onMessageReceived`. */
     suspend fun showPush(push: Push) {
@@ -48,7 +76,7 @@ open class SampleApp : Application() {
             if (shown.any(push::withdraws)) notifications.cancel(push.id, 0)
             return
         }
-        val reply = Throng.instance.replyAction(push, "Reply") ?: return
+        if (Throng.instance.account.first() == Account.SignedOut) return
         val open = Intent(this, MainActivity::class.java).setAction(push.id).putExtra(Push.KEY, push.payload)
         open.addFlags(Intent.FLAG_ACTIVITY_CLEAR_TOP)
         val notification =
@@ -60,7 +88,8 @@ open class SampleApp : Application() {
                 .setContentIntent(PendingIntent.getActivity(this, 0, open, PendingIntent.FLAG_IMMUTABLE or PendingIntent.FLAG_UPDATE_CURRENT))
                 .setAutoCancel(true)
                 .addExtras(Bundle().apply { putString(Push.KEY, push.payload) })
-                .addAction(reply)
+        // A test push has no message to reply to.
+        Throng.instance.replyAction(push, "Reply")?.let(notification::addAction)
         notifications.notify(push.id, 0, notification.build())
     }
 }
