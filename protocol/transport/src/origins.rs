@@ -1,6 +1,7 @@
 //! The allowlist of web origins. Browsers send the page's origin with each request, and a page cannot forge
 //! it.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -38,17 +39,21 @@ impl Origins {
 }
 
 /// Whether `origin` is the URL of the requested `host`. React Native sends that origin with every WebSocket.
-/// An edge serves no pages, so the allowlist has nothing to decide about it.
+///
+/// An edge serves no pages, so a page has that origin only through DNS rebinding, which needs a domain name and fails with TLS.
 pub(crate) fn is_same_origin(origin: &[u8], host: &[u8]) -> bool {
-    [("https://", ":443"), ("http://", ":80")]
-        .into_iter()
-        .any(|(scheme, default_port)| {
-            let port = default_port.as_bytes();
-            origin.strip_prefix(scheme.as_bytes()).is_some_and(|authority| {
-                let authority = authority.strip_suffix(port).unwrap_or(authority);
-                authority.eq_ignore_ascii_case(host.strip_suffix(port).unwrap_or(host))
-            })
-        })
+    let (Ok(origin), Ok(host)) = (str::from_utf8(origin), str::from_utf8(host)) else {
+        return false;
+    };
+    let name = host.split(':').next().unwrap_or(host);
+    let cannot_be_rebound = name == "localhost" || name.starts_with('[') || name.parse::<Ipv4Addr>().is_ok();
+    let (authority, default_port) = match origin.split_once("://") {
+        Some(("https", authority)) => (authority, ":443"),
+        Some(("http", authority)) if cannot_be_rebound => (authority, ":80"),
+        _ => return false,
+    };
+    let authority = authority.trim_end_matches(default_port);
+    authority.eq_ignore_ascii_case(host.trim_end_matches(default_port))
 }
 
 #[cfg(test)]
@@ -76,7 +81,9 @@ mod tests {
             ("https://edge.example:443", "edge.example", true),
             ("https://edge.example", "edge.example:443", true),
             ("http://[::1]:7445", "[::1]:7445", true),
-            ("http://edge.example", "edge.example:443", false),
+            ("http://10.0.2.2:7445", "10.0.2.2:7445", true),
+            ("http://rebound.example:7445", "rebound.example:7445", false),
+            ("http://localhost", "localhost:443", false),
             ("http://127.0.0.1:3000", "127.0.0.1:7445", false),
             ("https://edge.example.evil", "edge.example", false),
             ("null", "null", false),
