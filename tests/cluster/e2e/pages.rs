@@ -40,8 +40,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "ten minutes for each target; tests/fuzz replays what was found",
     ),
     ("go install", "changes the machine"),
-    ("rustup target add", "changes the toolchain"),
-    ("apt install gcc-aarch64-linux-gnu", "changes the machine"),
+    ("rustup target add aarch64-apple-ios", "changes the toolchain"),
     (
         "clients/swift/package.sh",
         "compiles for minutes; `.ci/release swift` runs it",
@@ -216,6 +215,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "docs/clients/web.md",
         "npm",
         "tests/cluster/e2e/web.rs, with the packed client",
+    ),
+    (
+        "docs/clients/android.md",
+        "",
+        "nowhere: it needs the NDK or a device; .github/workflows/platforms.yml has the build",
     ),
     (
         "docs/tutorial.md",
