@@ -1,6 +1,7 @@
 // Builds the package and the web page. With --check nothing is written: it fails where a file that is committed is not what its source makes.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { consoleFiles } from './console.mjs';
 import { pageFiles } from './page.mjs';
 import { made } from './schema.mjs';
 
@@ -41,5 +42,6 @@ function rootManifest() {
 put('../../package.json', rootManifest());
 put('src/wire/schema.ts', made('../../protocol/schema/client.fbs'));
 for (const [name, content] of Object.entries(await pageFiles())) put(`page/dist/${name}`, content);
+for (const [name, content] of Object.entries(await consoleFiles())) put(`console/dist/${name}`, content);
 if (!isCheck) await import('./package.mjs');
 process.exit(differs ? 1 : 0);
