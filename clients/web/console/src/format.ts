@@ -1,7 +1,8 @@
 // Formatting of times, numbers and the API's identifiers.
 const dateTime = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'short' });
 
-export const formatTime = (ms: number): string => dateTime.format(ms);
+/** With non-breaking spaces. */
+export const formatTime = (ms: number): string => dateTime.format(ms).replaceAll(' ', '\u00a0');
 
 export const formatEnd = (ms: number | null | undefined): string => (ms ? `until ${formatTime(ms)}` : 'permanently');
 
@@ -23,4 +24,4 @@ export const humanize = (identifier: string): string => identifier.charAt(0).toU
 export const isDirectChat = (group: string): boolean => group.startsWith('~direct~');
 
 /** Whether the name is the placeholder that the API returns for an erased user. */
-export const isErased = (user: string): boolean => user.startsWith('(erased user');
+export const isErased = (user: string): boolean => user === '(erased user)';

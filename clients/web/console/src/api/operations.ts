@@ -45,6 +45,7 @@ export const OPERATIONS = {
   mute_member: define('PUT', `${GROUP}/members/{user}/mute`),
   unmute_member: define('DELETE', `${GROUP}/members/{user}/mute`),
   list_bans: get<Paged<'bans', Sanction>>(`${GROUP}/bans`),
+  get_ban: get<Sanction>(`${GROUP}/bans/{user}`),
   ban_user: define('PUT', `${GROUP}/bans/{user}`),
   unban_user: define('DELETE', `${GROUP}/bans/{user}`),
   list_channels: get<Paged<'channels', Channel>>(`${GROUP}/channels`),

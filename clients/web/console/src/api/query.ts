@@ -48,7 +48,7 @@ export function useQuery<Name extends Operation>(name: Name, params: Params | nu
   return useLoad(params && JSON.stringify([name, params, body]), () => call(name, params ?? {}, body));
 }
 
-/** Refreshes the screen some time after each result of `query`, so that a slow response is never overtaken. Hidden tabs pause. */
+/** Refreshes the screen `delayMs` after each result of `query`. It pauses while the tab is hidden. */
 export function usePolling(query: Query<unknown>, delayMs: number | null): void {
   useEffect(() => {
     if (delayMs === null || !(query.data || query.error)) return;

@@ -22,7 +22,7 @@ export function Members({ search, ...props }: Group & { search: string }) {
   return (
     <>
       <div className="toolbar">
-        <SearchField label="Search members by user name or display name" value={search} onChange={(search) => setQuery({ search })} />
+        <SearchField label="Search by user name or display name" value={search} onChange={(search) => setQuery({ search })} />
       </div>
       <Card>
         {prefix ? (

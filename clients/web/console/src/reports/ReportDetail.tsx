@@ -4,7 +4,7 @@ import { useQuery } from '../api/query.ts';
 import type { Report } from '../api/types.ts';
 import { formatEnd, formatTime, humanize, isDirectChat, isErased } from '../format.ts';
 import { href, navigate } from '../route.ts';
-import { Ban, LiftSuspension, MuteOrUnmute, Suspend } from '../sanctions.tsx';
+import { Ban, LiftSuspension, MuteOrUnmute, Suspend, Unban } from '../sanctions.tsx';
 import { Action } from '../ui/Action.tsx';
 import { ReasonField, reasonOf } from '../ui/fields.tsx';
 import { Badge, Card, Loaded, Row, Rows, Screen } from '../ui/layout.tsx';
@@ -105,6 +105,7 @@ function Sender({ group, user }: { group: string; user: string }) {
   const isGroup = !isDirectChat(group);
   const suspension = useQuery('get_suspension', { user }).data;
   const membership = useQuery('get_member', isGroup ? { group, user } : null);
+  const ban = useQuery('get_ban', isGroup ? { group, user } : null).data;
   const member = membership.data;
   return (
     <div className="content">
@@ -112,6 +113,7 @@ function Sender({ group, user }: { group: string; user: string }) {
         <UserAvatar user={user} /> <UserLink user={user} />
       </p>
       {suspension && <Badge tone="danger">Suspended {formatEnd(suspension.until_ms)}</Badge>}
+      {ban && <Badge tone="danger">Banned {formatEnd(ban.until_ms)}</Badge>}
       {member?.muted_until_ms && <Badge tone="warning">Muted {formatEnd(member.muted_until_ms)}</Badge>}
       <p className="detail">
         {(member || membership.error?.status === 404) && (
@@ -123,7 +125,7 @@ function Sender({ group, user }: { group: string; user: string }) {
       </p>
       <div className="actions">
         {member && <MuteOrUnmute group={group} member={member} />}
-        {isGroup && <Ban group={group} user={user} />}
+        {isGroup && (ban ? <Unban group={group} user={user} /> : <Ban group={group} user={user} />)}
         {suspension ? <LiftSuspension user={user} /> : <Suspend user={user} />}
       </div>
     </div>

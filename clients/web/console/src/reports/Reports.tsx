@@ -31,7 +31,7 @@ function Queue({ filters }: { filters: Route['query'] }) {
       }
     >
       <div className="toolbar">
-        <SearchField name="sender" label="Sender’s exact user name" value={sender} onChange={(sender) => setQuery({ sender })} />
+        <SearchField name="sender" label="Sender’s user name" value={sender} onChange={(sender) => setQuery({ sender })} />
         <select aria-label="Reason" value={reason} onChange={(event) => setQuery({ reason: event.currentTarget.value })}>
           <option value="">All reasons</option>
           {REASONS.map((reason) => (

@@ -1,5 +1,6 @@
 // Names and other text that users control. It is rendered as text only, and isolated from the direction of its surroundings.
 import { useDisplayName } from '../api/profiles.ts';
+import { useQuery } from '../api/query.ts';
 import type { Attribution, Maybe } from '../api/types.ts';
 import { isDirectChat, isErased } from '../format.ts';
 import { href } from '../route.ts';
@@ -38,10 +39,18 @@ function ProfileAvatar({ user }: { user: string }) {
   return <Avatar name={useDisplayName(user) || user} />;
 }
 
+/** A direct chat's name is opaque, so its members identify it. */
 export function GroupLink({ group }: { group: string }) {
+  const members = useQuery('list_members', isDirectChat(group) ? { group } : null).data?.members;
   return (
     <a className="name" href={href(['groups', group])}>
       <bdi>{isDirectChat(group) ? 'Direct chat' : group}</bdi>
+      {members?.map(({ user }, index) => (
+        <span key={user}>
+          {index === 0 ? ' of ' : ' and '}
+          <UserName user={user} />
+        </span>
+      ))}
     </a>
   );
 }
