@@ -11,11 +11,11 @@ export const clusterFile = () => JSON.parse(readFileSync(join(process.env['CLUST
 
 let agent: Agent | undefined;
 
-/** Calls the Server API, at a path below `/v1/groups/`. */
-export function api<T = unknown>(method: string, path: string, body?: object): Promise<T> {
+/** Calls the Server API, at a path below `/v1/groups/`, by default with the cluster's API key. */
+export function api<T = unknown>(method: string, path: string, body?: object, key?: string): Promise<T> {
   const cluster = clusterFile();
   agent ??= new Agent({ ca: readFileSync(cluster.ca_cert), keepAlive: true, maxSockets: 32, timeout: 5_000 });
-  const options = { method, agent, headers: { authorization: `Bearer ${cluster.api_key}` } };
+  const options = { method, agent, headers: { authorization: `Bearer ${key ?? cluster.api_key}` } };
   return new Promise((resolve, reject) => {
     const call = request(`${cluster.server_api}/v1/groups/${path}`, options, (response) => {
       json(response).then((answer) => (Number(response.statusCode) < 300 ? resolve(answer as T) : reject(new Error(JSON.stringify(answer)))), reject);
