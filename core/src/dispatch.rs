@@ -7,6 +7,7 @@ mod access;
 pub(crate) mod admission;
 mod allowed_reactions;
 mod apps;
+mod audit;
 mod authorization;
 mod bans;
 pub(crate) mod batch;
@@ -182,6 +183,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> ReplyRe
         Request::Suspensions(request) => suspensions::execute(ctx, *request).await,
         Request::Import(request) => import::execute(ctx, *request).await,
         Request::Importer(request) => import::serve_importer(ctx, *request).await,
+        Request::Audit(request) => audit::execute(ctx, *request).await,
         Request::Names(request) => name_search::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }

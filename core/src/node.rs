@@ -427,6 +427,12 @@ impl BackEnds {
         self.ctx.cluster.rate_limits.admit(&admission).map(drop)
     }
 
+    /// The setting `console`.
+    #[doc(hidden)]
+    pub fn serves_console(&self) -> bool {
+        self.ctx.cluster.settings().borrow().console
+    }
+
     /// The node's counts of shed work.
     #[doc(hidden)]
     pub fn overloads(&self) -> Overloads {

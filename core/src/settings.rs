@@ -51,6 +51,8 @@ settings! {
     pub struct CoreSettings {
         /// Whether clients may create groups. If false, only back ends can, through the Server API. Use the same value on all nodes.
         clients_create_groups: bool = true => Live;
+        /// Whether the Server API's listener serves the console for staff, at `/console/`.
+        console: bool = false => Live;
         /// How long a grant is accepted, in seconds, 60 to 86,400. Use the same value on all nodes.
         ///
         /// Without management, members can send and read for up to this time, and so can a user whose kick was not delivered.

@@ -10,6 +10,8 @@
 mod access;
 mod apps;
 mod audience;
+#[doc(hidden)]
+pub mod audit;
 mod backup;
 #[doc(hidden)]
 pub mod bans;

@@ -5,6 +5,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod audit;
 mod bans;
 mod capped;
 mod event_stream;
@@ -85,6 +86,7 @@ fn samples(version: u16) -> Samples {
     files::add(&mut samples);
     search::add(&mut samples);
     import::add(&mut samples);
+    audit::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

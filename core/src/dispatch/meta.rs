@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{MetaRequest, Reply, ReplyResult};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
@@ -20,7 +21,12 @@ pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> ReplyResult 
         MetaRequest::Apps(request) => super::apps::execute(ctx, request).await,
         MetaRequest::ApiKeys { app } => api_keys(ctx, &app).await,
         MetaRequest::PutApp { app, keys } => change(ctx, MetaCommand::PutApp { app, keys }).await,
-        MetaRequest::AddApiKey { app, key } => change(ctx, MetaCommand::AddApiKey { app, key }).await,
+        MetaRequest::AddApiKey { app, key } => {
+            if key.role().is_some() {
+                super::upgrade::require(ctx, &*ctx.cluster.replica(META_SHARD)?, Feature::STAFF)?;
+            }
+            change(ctx, MetaCommand::AddApiKey { app, key }).await
+        }
         MetaRequest::RemoveApiKey { app, kid } => change(ctx, MetaCommand::RemoveApiKey { app, kid }).await,
     }
 }

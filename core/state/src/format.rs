@@ -179,6 +179,8 @@ records! {
     ImporterRecord: V5 1;
     UserTermsRecord: V5 1;
     NameBackfillRecord: V5 1;
+    AuditRecord: V5 1;
+    AuditNameRecord: V5 1;
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 pub(crate) mod access;
 pub(crate) mod access_history;
 pub(crate) mod attribution;
+pub(crate) mod audit_log;
 pub(crate) mod ban;
 mod capped;
 mod channel;
@@ -198,6 +199,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         Command::Bans(command) => ban::apply(view, command, effects),
         Command::Joins(command) => joins::apply(view, command, effects),
         Command::WriteImportRecords { app, records } => import_records::write(view, app, records, effects),
+        Command::WriteAudit { app, entry, now_ms } => audit_log::write(view, app, entry, *now_ms, effects),
         Command::IndexNames(step) => names::backfill(view, step, effects),
         Command::AnnounceSuspension(announce) => {
             suspension_cursor::advance(view, announce.change.position, effects)?;

@@ -55,6 +55,8 @@ pub use crate::compat::query::*;
 pub use crate::devices::query::{DeviceState, all_devices, claimed_tokens, device, devices, signed_out_ms};
 pub use crate::events::webhook::webhooks;
 #[doc(hidden)]
+pub use crate::management::audit_log::audit_log;
+#[doc(hidden)]
 pub use crate::management::ban::{ban_in_effect, bans, has_expired_bans};
 pub use crate::management::delivery::delivery_policy;
 pub use crate::management::direct::{blocked_users, blocks_among, direct_chat};

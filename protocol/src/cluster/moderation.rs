@@ -191,6 +191,9 @@ pub enum ModerationChange {
         group: Option<GroupId>,
         policy: Option<ModerationPolicy>,
     },
+    /// Replaces the word lists of the app's default policy, and keeps its hook.
+    #[doc(hidden)]
+    SelectWordLists(Vec<String>),
 }
 
 impl ModerationChange {
@@ -201,6 +204,7 @@ impl ModerationChange {
             Self::PutWordList { list, .. } if list.wildcards || !list.exceptions.is_empty() => {
                 Feature::WORD_PATTERNS
             }
+            Self::SelectWordLists(_) => Feature::STAFF,
             _ => Feature::MODERATION,
         }
     }

@@ -419,4 +419,7 @@ pub enum Reply {
     /// Reply to `UserContent`.
     #[doc(hidden)]
     UserContent(super::user_content::ContentPage),
+    /// Reply to `Audit`.
+    #[doc(hidden)]
+    Audit(Vec<super::audit::AuditEntry>),
 }

@@ -95,6 +95,9 @@ pub enum Request {
     /// About the records and limits of imports.
     #[doc(hidden)]
     Importer(Box<super::import::ImporterRequest>),
+    /// About the audit log of an app.
+    #[doc(hidden)]
+    Audit(Box<super::audit::AuditRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

@@ -189,6 +189,8 @@ gates! {
     indexes_names: V5;
     /// Whether imports can update messages, name reactors and keep records, and whether the app's changes leave an import's time alone.
     reconciles_imports: V5;
+    /// Whether API keys can have a role, and apps an audit log.
+    audits_staff: V5;
 }
 
 impl fmt::Display for ClusterVersion {

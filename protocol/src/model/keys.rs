@@ -7,10 +7,22 @@ use bytes::Bytes;
 /// A Server API key, as the cluster stores it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ApiKey {
-    /// The key id, unique within the app.
+    /// The key id, unique within the app. A key that is limited to a role has `ID~ROLE`.
     pub kid: String,
     /// The SHA-256 of the 32-byte random secret, so that read access to the store does not reveal a usable key.
     pub digest: [u8; 32],
+}
+
+impl ApiKey {
+    /// The id without the role.
+    pub fn id(&self) -> &str {
+        self.kid.split_once('~').map_or(&self.kid, |(id, _)| id)
+    }
+
+    /// The role to which the key is limited, if any.
+    pub fn role(&self) -> Option<&str> {
+        self.kid.split_once('~').map(|(_, role)| role)
+    }
 }
 
 impl fmt::Debug for ApiKey {

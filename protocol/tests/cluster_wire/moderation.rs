@@ -71,6 +71,7 @@ pub fn add(samples: &mut Samples) {
             group: Some(group()),
             policy: Some(policy()),
         },
+        ModerationChange::SelectWordLists(policy().word_lists),
     ];
     samples.requests(changes, |one| change(one).into());
     samples.answers(replies(), |reply| Ok(reply.into()));

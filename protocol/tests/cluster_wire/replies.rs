@@ -101,6 +101,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Search(Box::new(search::SearchReply::Status(Vec::new())))],
         vec![Reply::Import(import::ImportReply::Imported(POSITION))],
         vec![import::ImporterReply::Records(Vec::new()).into()],
+        vec![Reply::Audit(vec![super::audit::entry()])],
         super::slow_log::replies(),
         vec![Reply::Reactions(super::reactions::changed())],
         vec![Reply::Indexed(Box::new(threads::IndexedPage {

@@ -137,6 +137,7 @@ fn flow_name(flow: &Flow) -> String {
     let of_group = Flow::group(&app(), &group());
     let named = [
         (Flow::app(&app()), "app"),
+        (Flow::app(&app()).with(Priority::Moderation), "app, moderation"),
         (of_group.clone().with(Priority::Low), "group, low"),
         (of_group.clone().with(Priority::Moderation), "group, moderation"),
         (of_group, "group"),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::audit::AuditEntry;
 use throng_protocol::cluster::import::ImportRecord;
 use throng_protocol::cluster::sanctions::Note;
 use throng_protocol::cluster::{DeliverySettings, DisplayInfoUpdate, UserProfileUpdate};
@@ -217,6 +218,13 @@ pub enum ManagementCommand {
     /// Writes and removes records of an app's importer. Reply: `Done`.
     #[doc(hidden)]
     WriteImportRecords { app: AppId, records: Vec<ImportRecord> },
+    /// Adds or replaces an entry of an app's audit log, and deletes some that have expired. Reply: `Done`.
+    #[doc(hidden)]
+    WriteAudit {
+        app: AppId,
+        entry: Box<AuditEntry>,
+        now_ms: u64,
+    },
 }
 
 impl ManagementCommand {
@@ -263,6 +271,7 @@ impl ManagementCommand {
             Self::AnnounceSuspension(_) | Self::IndexNames(_) => Spec::internal(ClusterVersion::V5),
             Self::Joins(command) => command.spec(),
             Self::WriteImportRecords { app, .. } => Spec::app(ClusterVersion::V5, app),
+            Self::WriteAudit { app, .. } => Spec::app(ClusterVersion::V5, app).priority(Moderation),
             Self::Capped(CappedCommand { app, group, change }) => match change {
                 CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(v3, app, group),
                 CappedChange::SetCap(_) => setting(v3, app, group, None),

@@ -132,6 +132,10 @@ impl MetaCommand {
             | Self::NextGeneration { .. } => Spec::internal(ClusterVersion::V3),
             Self::Recovery(_) | Self::ClaimFiles => Spec::internal(ClusterVersion::V4),
             Self::Suspend { update, .. } => Spec::app(ClusterVersion::V5, &update.app),
+            Self::ChangeModeration {
+                app,
+                change: ModerationChange::SelectWordLists(_),
+            } => Spec::app(ClusterVersion::V5, app),
             Self::ChangeModeration { app, .. } => Spec::app(ClusterVersion::V4, app),
             Self::ChangeRateLimits { app, changes } if changes.iter().any(RuleChange::concerns_uploads) => {
                 Spec::app(ClusterVersion::V4, app)

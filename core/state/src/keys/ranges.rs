@@ -1,5 +1,7 @@
 //! The key ranges that queries and purges scan. The purge queue stores ranges, so the bounds of a purged range are part of the format.
 
+use throng_protocol::cluster::audit::AuditPosition;
+
 use super::*;
 use crate::record::UserThreadRecord;
 
@@ -144,6 +146,16 @@ pub(crate) fn import_records(app: &AppId, prefix: &str, after: Option<&(String, 
     let (first, to) = prefixed(&key!(IMPORT_RECORD, app, prefix.as_bytes()));
     let from = after.map(|(key, user)| successor(&import_record(app, key, *user)));
     (from.unwrap_or_default().max(first), to)
+}
+
+/// The entries of an app's audit log that are older than a position.
+pub(crate) fn audit_entries(app: &AppId, after: Option<AuditPosition>) -> Range {
+    let from = after.map(|after| successor(&audit_entry(app, !after.at_ms, !after.id)));
+    let first = || Bytes::copy_from_slice(&audit_entry(app, 0, 0));
+    (
+        from.unwrap_or_else(first),
+        successor(&audit_entry(app, u64::MAX, u64::MAX)),
+    )
 }
 
 /// A group's bans of users with a greater number.

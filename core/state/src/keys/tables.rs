@@ -402,6 +402,12 @@ tables! {
     /// A note of an app's importer about a user, or about nobody under the number 0.
     IMPORT_RECORD = 0xbc: pub(crate) fn import_record(app: &AppId, key: &str, user: UserNumber) -> ImporterRecord,
         on Management, since V5, owner App(RESTORABLE), users Numbers(Scan, read::import_record);
+    /// An entry of an app's audit log. Both numbers are inverted, so that the newest entry is the first.
+    AUDIT_ENTRY = 0xbd: pub(crate) fn audit_entry(app: &AppId, at_ms: u64, id: u64) -> AuditRecord,
+        on Management, since V5, owner App(RESTORABLE), users Secondary(NUMBER_ONLY);
+    /// The name of a user in those entries.
+    AUDIT_NAME = 0xbe: pub(crate) fn audit_name(app: &AppId, user: UserNumber) -> AuditNameRecord,
+        on Management, since V5, owner App(RESTORABLE), users Numbers(Scan, read::key_end);
     /// The last change of any app's moderation.
     MODERATION_VERSION = 0xc0: pub(crate) fn moderation_version() -> ModerationVersionRecord,
         on Meta, since V4, owner Shard, users Nobody;

@@ -25,15 +25,18 @@ pub(super) fn add(view: &dyn View, app: &AppId, key: &ApiKey, effects: &mut Effe
         ));
     }
     let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    if key.kid.is_empty() || key.kid.len() > NAME_BYTES_MAX || !key.kid.bytes().all(is_valid_byte) {
+    let is_valid = |text: &str| (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_valid_byte);
+    // An older release would give such a key all rights.
+    let is_valid_role = |role| effects.level().audits_staff() && is_valid(role);
+    if !is_valid(key.id()) || !key.role().is_none_or(is_valid_role) {
         let text = format!("the id of a key has 1 to {NAME_BYTES_MAX} letters, digits, - and _");
         return Err(EarlyExit::refused(Code::InvalidField, text));
     }
     let mut stored = stored_keys(view, app)?;
-    match stored.iter().find(|other| other.kid == key.kid) {
+    match stored.iter().find(|other| other.id() == key.id()) {
         Some(same) if same == key => return Ok(Reply::Done),
         Some(_) => {
-            let text = format!("app {app} has another key {:?}; remove that one first", key.kid);
+            let text = format!("app {app} has another key {:?}; remove that one first", key.id());
             return Err(EarlyExit::refused(Code::AlreadyExists, text));
         }
         None if stored.len() >= API_KEYS_MAX => {
@@ -51,7 +54,7 @@ pub(super) fn add(view: &dyn View, app: &AppId, key: &ApiKey, effects: &mut Effe
 pub(super) fn remove(view: &dyn View, app: &AppId, kid: &str, effects: &mut Effects) -> Outcome {
     let mut stored = stored_keys(view, app)?;
     let before = stored.len();
-    stored.retain(|key| key.kid != kid);
+    stored.retain(|key| key.id() != kid);
     if stored.len() < before {
         effects.put(keys::api_keys(app), &ApiKeysRecord { keys: stored });
     }

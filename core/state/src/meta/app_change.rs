@@ -85,7 +85,7 @@ fn change_existing(
             record_removal(&mut history.removed_keys, kid);
         }
         AppChange::RemoveApiKey { kid } => {
-            if query::api_keys(view, app)?.iter().all(|key| key.kid != *kid) {
+            if query::api_keys(view, app)?.iter().all(|key| key.id() != kid) {
                 return Ok(absent_outcome(&history.removed_api_keys, kid));
             }
             api_keys::remove(view, app, kid, effects)?;
@@ -97,7 +97,7 @@ fn change_existing(
                 record_removal(&mut history.removed_keys, &key.kid);
             }
             for key in query::api_keys(view, app)? {
-                record_removal(&mut history.removed_api_keys, &key.kid);
+                record_removal(&mut history.removed_api_keys, key.id());
             }
             effects.delete(keys::api_keys(app));
             history.deleted = true;

@@ -49,6 +49,12 @@ pub(super) fn change(
             put_hook(&mut record.config.hooks, hook, *keeps_secret)?
         }
         ModerationChange::DeleteHook { name } => record.config.hooks.retain(|hook| hook.name != *name),
+        ModerationChange::SelectWordLists(names) => {
+            let (word_lists, hook) = (names.clone(), None);
+            let selection = ModerationPolicy { word_lists, hook };
+            check_policy(&record.config, &selection)?;
+            record.config.default.word_lists = selection.word_lists;
+        }
         ModerationChange::SetPolicy { group, policy } => {
             if let Some(policy) = policy {
                 check_policy(&record.config, policy)?;

@@ -1,5 +1,6 @@
 //! The records of the management plane.
 
+use throng_protocol::cluster::audit::AuditEntry;
 use throng_protocol::cluster::invitations::JoinPolicy;
 use throng_protocol::cluster::{DeliverySettings, GroupKind};
 
@@ -313,4 +314,16 @@ pub struct BlockedUserRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImporterRecord {
     pub value: String,
+}
+
+/// Management: an entry of an app's audit log, without the names of its users.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditRecord {
+    pub entry: AuditEntry,
+}
+
+/// Management: the name of a user in an audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditNameRecord {
+    pub user: UserId,
 }

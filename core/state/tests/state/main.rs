@@ -6,6 +6,7 @@ mod access_history;
 mod access_model;
 mod apps;
 mod archive;
+mod audit;
 mod bans;
 mod batches;
 mod capped;

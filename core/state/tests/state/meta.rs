@@ -111,6 +111,19 @@ fn api_keys_are_added_and_removed_individually() {
 }
 
 #[test]
+fn a_key_with_a_role_needs_version_5_and_is_identified_without_it() {
+    let mut shard = meta();
+    shard.reply(&put_app(Vec::new()));
+    refused(&mut shard, &add_api_key("bot~viewer", 1), Code::InvalidField);
+    raise(&mut shard, 5);
+    assert_eq!(shard.reply(&add_api_key("bot~viewer", 1)), Reply::Done);
+    refused(&mut shard, &add_api_key("bot", 1), Code::AlreadyExists);
+    refused(&mut shard, &add_api_key("other~", 1), Code::InvalidField);
+    shard.reply(&remove_api_key("bot"));
+    assert_eq!(query::api_keys(&shard, &app()).unwrap(), []);
+}
+
+#[test]
 fn an_apps_keys_are_replaced_as_a_whole() {
     let mut shard = meta();
     assert_eq!(query::app_keys(&shard, &app()).unwrap(), None);

@@ -133,6 +133,7 @@ impl Cluster {
             names::without_terms(profiles::set_profile(BOB, Some("Bob"), None)),
             invitations::invite(1, Some(ANN), 0),
             crate::import::record(ANN, "value"),
+            crate::audit::write(NOW, ANN),
             bans::ban_at(NOW, bans::terms(&[8], Some(ANN))),
             direct::open([ANN, BOB]),
             direct::set_block([ANN, BOB], true),

@@ -91,6 +91,7 @@ impl State {
             | Request::Search(_)
             | Request::Import(_)
             | Request::Importer(_)
+            | Request::Audit(_)
             | Request::Receipts(_)
             | Request::Threads(_)
             | Request::Reports(_)

@@ -87,6 +87,11 @@ impl Feature {
     pub const RECEIPTS: Self = Self::new(ClusterVersion::shares_receipts, "read receipts need");
     pub const REPORTS: Self = Self::new(ClusterVersion::stores_reports, "reports need");
     pub const SEARCH: Self = Self::new(ClusterVersion::supports_search, "search needs");
+    pub const STAFF: Self = Self::new(
+        ClusterVersion::audits_staff,
+        "roles, staff tokens and the audit log need",
+    )
+    .on_entry();
     pub const SUSPENSIONS: Self = Self::new(ClusterVersion::suspends_users, "suspensions need").on_entry();
     pub const THREADS: Self = Self::new(ClusterVersion::indexes_threads, "threads and pins need");
     pub const USER_CONTENT: Self = Self::new(

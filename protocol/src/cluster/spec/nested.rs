@@ -34,7 +34,7 @@ declared_variants! {
     MemberQuery: Page, Find;
     MemberSelection: Listed, Walk;
     MessageSelection: Range, Listed;
-    ModerationChange: PutWordList, DeleteWordList, PutHook, DeleteHook, SetPolicy;
+    ModerationChange: PutWordList, DeleteWordList, PutHook, DeleteHook, SetPolicy, SelectWordLists;
     NodesChange: Add, Replace, Remove;
     NotifyChange: Global, QuietHours, Level;
     Selection: All, Super, NoDirect, Named;

@@ -6,13 +6,14 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::{ADMIN, ALL, CORE, EDGE, ENTRY_BYTES, Feature, NOT_EDGE, Peers, QueueOwner, Route, Spec};
+use crate::cluster::audit::AuditRequest;
 use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::files::FilesRequest;
 use crate::cluster::import::ImporterRequest;
 use crate::cluster::inbox::InboxRequest;
 use crate::cluster::invitations::{InvitationRequest, JoinPolicy};
-use crate::cluster::moderation::ModerationRequest;
+use crate::cluster::moderation::{ModerationChange, ModerationRequest};
 use crate::cluster::names::NamesRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
@@ -70,6 +71,7 @@ impl Request {
             Self::Suspensions(request) => request.spec(),
             Self::Names(request) => request.spec(),
             Self::Importer(request) => request.spec(),
+            Self::Audit(request) => request.spec(),
             Self::Import(request) => Spec::new(12, NOT_EDGE)
                 .requires(Feature::IMPORT)
                 .wire_13_if(request.reconciles(), Feature::RECONCILIATION)
@@ -174,6 +176,19 @@ impl ImporterRequest {
             .requires(Feature::RECONCILIATION)
             .routed(Route::Webhooks(app))
             .charged_to(QueueOwner::App(app))
+    }
+}
+
+impl AuditRequest {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        let (Self::Write { app, .. } | Self::Read { app, .. }) = self;
+        Spec::new(13, NOT_EDGE)
+            .requires(Feature::STAFF)
+            .routed(Route::Webhooks(app))
+            .charged_to(QueueOwner::App(app))
+            // A sanction waits for its entry.
+            .moderation()
     }
 }
 
@@ -503,6 +518,10 @@ impl ModerationRequest {
         match self {
             Self::Change { change, .. } => Spec::control(12, NOT_EDGE)
                 .requires(change.feature())
+                .wire_13_if(
+                    matches!(change, ModerationChange::SelectWordLists(_)),
+                    Feature::STAFF,
+                )
                 .routed(META),
             Self::Read { .. } | Self::Words { .. } => row(12, NOT_EDGE).routed(META),
             Self::Check { .. } | Self::HookStatus { .. } => row(12, NOT_EDGE).routed(Route::Local),

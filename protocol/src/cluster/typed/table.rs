@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use super::response::{self, Delivered, Events, ListChanges};
 use super::{Rpc, Signatures};
+use crate::cluster::audit::{AuditEntry, AuditRequest};
 use crate::cluster::bans::{BanPage, BanReply, BanRequest};
 use crate::cluster::blocks::BlockPair;
 use crate::cluster::events::{ActiveWebhook, EventsOverview, EventsReply, EventsRequest, Webhook};
@@ -164,6 +165,12 @@ signatures! {
     Read -> Vec<ImportRecord> = boxed!(Importer, ImporterReply::Records(records) => records);
     Write -> () = reply!(Reply::Done => ());
     Limits -> ImportLimits = boxed!(Importer, ImporterReply::Limits(limits) => limits);
+}
+
+signatures! {
+    AuditRequest => Request = Request::from;
+    Write -> () = reply!(Reply::Done => ());
+    Read -> Vec<AuditEntry> = reply!(Reply::Audit(entries) => entries);
 }
 
 signatures! {

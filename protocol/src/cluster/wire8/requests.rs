@@ -47,6 +47,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Search(_)
         | Request::Import(_)
         | Request::Importer(_)
+        | Request::Audit(_)
         | Request::Suspensions(_)
         | Request::Names(_)
         | Request::Events(_) => {

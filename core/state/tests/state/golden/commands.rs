@@ -126,6 +126,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::Joins(command) => super::invitations::name(&command.change),
         ManagementCommand::IndexNames(_) => "index names",
         ManagementCommand::WriteImportRecords { .. } => "write import records",
+        ManagementCommand::WriteAudit { .. } => "write audit",
         ManagementCommand::Bans(command) => super::bans::name(command),
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
@@ -199,6 +200,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::suspensions::commands());
     let commands = commands.chain(super::invitations::commands());
     let commands = commands.chain([super::names::command(), crate::import::record(300, "value")]);
+    let commands = commands.chain([crate::audit::write(1_700_000_000_000, 300)]);
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());

@@ -20,6 +20,7 @@ pub fn name(change: &ModerationChange) -> &'static str {
         ModerationChange::PutHook { .. } => "put hook",
         ModerationChange::DeleteHook { .. } => "delete hook",
         ModerationChange::SetPolicy { .. } => "set moderation policy",
+        ModerationChange::SelectWordLists(_) => "select word lists",
     }
 }
 
@@ -47,6 +48,7 @@ pub fn commands() -> Vec<Command> {
         }),
         configure(ModerationChange::DeleteHook { name: "h".to_owned() }),
         set_policy(Some("g"), Some(policy())),
+        configure(ModerationChange::SelectWordLists(vec!["a".to_owned()])),
         rewritten([7; 16], RewrittenWrite::Append(message(1, 1, "****"))),
         rewritten([7; 16], RewrittenWrite::Change(change(1, 2, 1, Change::Recall))),
     ]

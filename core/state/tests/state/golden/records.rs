@@ -105,6 +105,9 @@ fn samples() -> Vec<Sample> {
     all.extend(super::names::records());
     let value = "value".to_owned();
     all.push(of(throng_state::record::ImporterRecord { value }));
+    let (entry, user) = (crate::audit::entry(300, 300), user(300));
+    all.push(of(throng_state::record::AuditRecord { entry }));
+    all.push(of(throng_state::record::AuditNameRecord { user }));
     all.push(super::capped::record());
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());
