@@ -8,9 +8,10 @@ use throng_admin::api_key;
 use throng_admin::cluster_file::ClusterFile;
 use throng_output::failure::{Exit, Failure};
 use throng_output::output;
-use throng_protocol::cluster::{AppChange, AppOutcome};
+use throng_protocol::cluster::{ApiKey, AppChange, AppOutcome};
 use throng_protocol::limits::NAME_BYTES_MAX;
 use throng_server_api::Key;
+use throng_server_api::staff::Role;
 
 use super::app::{KeyArgs, Target, report, require_stdout};
 
@@ -26,6 +27,9 @@ pub enum ApiKeyCommand {
         /// Also replace the key in cluster.json, which `ctl api`, `kick` and `mute` use
         #[arg(long)]
         save: bool,
+        /// Limit the key to a role: viewer, moderator or admin. Without it, the key has all rights
+        #[arg(long, conflicts_with = "save")]
+        role: Option<Role>,
     },
     /// Revoke a key; takes effect within moments
     Remove {
@@ -34,7 +38,7 @@ pub enum ApiKeyCommand {
         /// Key id
         id: String,
     },
-    /// List the key ids
+    /// List the key ids, with their roles
     List {
         #[command(flatten)]
         args: KeyArgs,
@@ -43,7 +47,9 @@ pub enum ApiKeyCommand {
 
 pub async fn run(command: ApiKeyCommand) -> Result<Exit, Failure> {
     match command {
-        ApiKeyCommand::Add { args, id, save } => add(&args.of.connect().await?, &id, save, args.json).await?,
+        ApiKeyCommand::Add { args, id, save, role } => {
+            add(&args.of.connect().await?, &id, role, save, args.json).await?;
+        }
         ApiKeyCommand::Remove { args, id } => remove(&args.of.connect().await?, &id, args.json).await?,
         ApiKeyCommand::List { args } => list(&args.of.connect().await?, args.json).await?,
     }
@@ -51,23 +57,35 @@ pub async fn run(command: ApiKeyCommand) -> Result<Exit, Failure> {
 }
 
 async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
-    let ids = ids(target).await?;
+    let keys = keys(target).await?;
     if as_json {
-        let rows = ids.iter().map(|id| json!({ "kid": id }));
+        let rows = keys
+            .iter()
+            .map(|key| json!({ "kid": key.id(), "role": key.role() }));
         output::print(json!({ "app": target.app, "keys": rows.collect::<Vec<_>>() }));
     } else {
-        ids.iter().for_each(output::print);
+        for key in &keys {
+            output::print(
+                key.role()
+                    .map_or_else(|| key.id().to_owned(), |role| format!("{} {role}", key.id())),
+            );
+        }
     }
     Ok(())
 }
 
-async fn ids(target: &Target) -> Result<Vec<String>, Failure> {
+async fn keys(target: &Target) -> Result<Vec<ApiKey>, Failure> {
     target.token_keys().await?;
-    let keys = target.admin.api_keys(&target.app).await?;
-    Ok(keys.into_iter().map(|key| key.kid).collect())
+    target.admin.api_keys(&target.app).await
 }
 
-async fn add(target: &Target, id: &str, save: bool, as_json: bool) -> Result<(), Failure> {
+async fn add(
+    target: &Target,
+    id: &str,
+    role: Option<Role>,
+    save: bool,
+    as_json: bool,
+) -> Result<(), Failure> {
     // No dots: they separate the parts of an API key.
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     if !(1..=NAME_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_allowed) {
@@ -84,7 +102,7 @@ async fn add(target: &Target, id: &str, save: bool, as_json: bool) -> Result<(),
             "omit --save, or write a file for the other app with `throng ctl adopt --app`",
         ));
     }
-    if ids(target).await?.iter().any(|known| known == id) {
+    if keys(target).await?.iter().any(|known| known.id() == id) {
         return Err(Failure::usage(
             format!("the app already has a key {id:?}"),
             "the id",
@@ -94,9 +112,10 @@ async fn add(target: &Target, id: &str, save: bool, as_json: bool) -> Result<(),
     if !save {
         require_stdout()?;
     }
-    let key = api_key::generate(&target.app, id)?;
+    let kid = role.map_or_else(|| id.to_owned(), |role| format!("{id}~{role}"));
+    let key = api_key::generate(&target.app, &kid)?;
     target.admin.add_api_key(&target.app, key.to_record()).await?;
-    let json = json!({ "app": target.app, "kid": id, "key": key.reveal(), "changed": true });
+    let json = json!({ "app": target.app, "kid": id, "role": role, "key": key.reveal(), "changed": true });
     report(as_json, &json, &key.reveal());
     match output::check_stdout() {
         _ if save => store(&target.dir, &key),
@@ -118,7 +137,7 @@ async fn remove(target: &Target, id: &str, as_json: bool) -> Result<(), Failure>
     if outcome == AppOutcome::NeedsUpgrade {
         // Older cluster versions remove keys too, but do not remember their ids.
         outcome = AppOutcome::UnknownKey;
-        if ids(target).await?.iter().any(|known| known == id) {
+        if keys(target).await?.iter().any(|known| known.id() == id) {
             target.admin.remove_api_key(&target.app, id).await?;
             outcome = AppOutcome::Changed;
         }
@@ -138,7 +157,7 @@ async fn remove(target: &Target, id: &str, as_json: bool) -> Result<(), Failure>
     let json = json!({ "app": target.app, "kid": id, "changed": outcome == AppOutcome::Changed });
     report(as_json, &json, &text);
     let saved_key = target.file.api_key.as_deref().and_then(Key::parse);
-    if target.is_app_of_file() && saved_key.is_some_and(|key| key.to_record().kid == id) {
+    if target.is_app_of_file() && saved_key.is_some_and(|key| key.to_record().id() == id) {
         output::note(
             "cluster.json has this key, and `ctl api`, `kick` and `mute` need a new one: run `throng ctl api-key add --cluster DIR \
              --save ID`",

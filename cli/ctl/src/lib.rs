@@ -9,6 +9,7 @@ mod backups;
 mod bulk;
 mod certs;
 mod compact;
+mod console;
 mod edge;
 mod events;
 mod fetch;
@@ -108,6 +109,8 @@ pub enum CtlCommand {
     /// Manage an app's Server API keys
     #[command(subcommand)]
     ApiKey(api_key::ApiKeyCommand),
+    /// Issue a staff token, and print the console's link for it
+    Console(console::ConsoleArgs),
     /// List, create or delete apps, and rotate their token keys
     #[command(subcommand)]
     App(app::AppCommand),
@@ -154,6 +157,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Files(command) => files::run(command).await,
         CtlCommand::Search(args) => search::run(args).await,
         CtlCommand::ApiKey(command) => api_key::run(command).await,
+        CtlCommand::Console(args) => console::run(args).await,
         CtlCommand::App(command) => app::run(command).await,
         CtlCommand::Limits(command) => limits::run(command).await,
         CtlCommand::Words(command) => words::run(command).await,

@@ -32,6 +32,7 @@ use throng_output::output;
 use throng_output::signals::{Hangups, Signals};
 use throng_protocol::ids::PoolId;
 use throng_server::config::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
+use throng_server_api::{Key, staff};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -430,6 +431,13 @@ impl System {
             );
             let _ = writeln!(out, "  {page}");
         }
+        if let Some(link) = console_link(&self.file) {
+            let _ = writeln!(
+                out,
+                "\nModerate it in the console for eight hours, after a warning about its certificate:"
+            );
+            let _ = writeln!(out, "  {link}");
+        }
         let _ = writeln!(out, "\nTalk to it from another terminal, in this folder:");
         let _ = writeln!(out, "  {}", invocation::command(chat));
         if let Some(api) = &self.file.server_api {
@@ -492,6 +500,14 @@ async fn wait(
             () = &mut deadline, if *stop.borrow() != Stop::Kill => drop(stop.send_replace(Stop::Kill)),
         }
     }
+}
+
+/// The console's link for an admin. It is signed here, because an older directory gets its audit log only after the announcement.
+fn console_link(file: &ClusterFile) -> Option<String> {
+    let key = Key::parse(file.api_key.as_deref()?)?;
+    let expires_s = throng_transport::clock::now_ms() / 1_000 + staff::STAFF_SECONDS_MAX;
+    let token = staff::sign(&key, "up", staff::Role::Admin, expires_s);
+    Some(format!("{}/console/#token={token}", file.server_api.as_ref()?))
 }
 
 /// The URL of the Server API at `addr`.
@@ -598,6 +614,7 @@ fn plans(
             webhooks: Default::default(),
         };
         file.webhooks.allow_loopback = true;
+        file.settings.console = true;
         file.settings.files = files.settings.clone();
         if env!("THRONG_OPT_LEVEL") == "0" {
             file.settings.search.timeout_ms = UNOPTIMISED_SEARCH_TIMEOUT_MS;

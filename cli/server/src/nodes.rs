@@ -174,6 +174,10 @@ async fn run_core(
     let node = start_core(takeover, &file, &config, &ports, starting).await;
     let node = node.map_err(annotate)?;
     node.host_hooks(hook_client(&webhook_transport));
+    let store_origin = store
+        .as_ref()
+        .map(throng_files::Store::origin)
+        .unwrap_or_default();
     if let Some(store) = store {
         files::attach(&node, store, &file.settings.files);
     }
@@ -191,7 +195,7 @@ async fn run_core(
     };
     let back_ends = port.map(|(port, certificate)| {
         node.certificates().record(server_api::CERTIFICATE, certificate);
-        server_api::serve(port, node.back_ends(), webhook_policy)
+        server_api::serve(port, node.back_ends(), webhook_policy, store_origin)
     });
     let mut corruption = None;
     let mut stale = None;

@@ -13,8 +13,8 @@ use throng_core::BackEnds;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::{Refusal, ReplyResult, Request};
 use throng_protocol::ids::{AppId, GroupId, ShardId};
-use throng_server_api::Cluster;
 use throng_server_api::webhooks::UrlPolicy;
+use throng_server_api::{Cluster, Console};
 use throng_transport::overload::Overloads;
 use throng_transport::tcp::{TcpPort, TcpTls};
 use throng_transport::{BindError, Certificate};
@@ -32,9 +32,31 @@ pub const CERTIFICATE: &str = "server_api";
 /// Retry interval while a predecessor still holds the port.
 const TAKEOVER_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A file of `clients/web/console/dist`, which is committed so that a build needs no Node.
+macro_rules! console_file {
+    ($name:literal) => {
+        include_bytes!(concat!("../../../clients/web/console/dist/", $name))
+    };
+}
+
+const CONSOLE_FILES: &[(&str, &str, &[u8])] = &[
+    ("", "text/html; charset=utf-8", console_file!("index.html")),
+    (
+        "console.js",
+        "text/javascript; charset=utf-8",
+        console_file!("console.js"),
+    ),
+    (
+        "console.css",
+        "text/css; charset=utf-8",
+        console_file!("console.css"),
+    ),
+    ("icon.svg", "image/svg+xml", console_file!("icon.svg")),
+];
+
 /// Adapts a core node to the Server API's [`Cluster`] trait.
 #[derive(Debug)]
-struct NodeAdapter(BackEnds, UrlPolicy);
+struct NodeAdapter(BackEnds, UrlPolicy, Console);
 
 impl Cluster for NodeAdapter {
     fn ask(&self, request: Request) -> BoxFuture<'_, ReplyResult> {
@@ -55,6 +77,10 @@ impl Cluster for NodeAdapter {
 
     fn webhook_policy(&self) -> UrlPolicy {
         self.1.clone()
+    }
+
+    fn console(&self) -> Option<&Console> {
+        self.0.serves_console().then_some(&self.2)
     }
 }
 
@@ -102,9 +128,19 @@ pub async fn listen(
 }
 
 /// Spawns the task that serves the Server API on `port`.
-pub fn serve(port: TcpPort, back_ends: BackEnds, webhook_policy: UrlPolicy) -> ApiHandle {
+pub fn serve(
+    port: TcpPort,
+    back_ends: BackEnds,
+    webhook_policy: UrlPolicy,
+    store_origin: String,
+) -> ApiHandle {
     let stop = CancellationToken::new();
-    let cluster = Arc::new(NodeAdapter(back_ends, webhook_policy));
+    let files = CONSOLE_FILES;
+    let cluster = Arc::new(NodeAdapter(
+        back_ends,
+        webhook_policy,
+        Console { files, store_origin },
+    ));
     let task = tokio::spawn(throng_server_api::serve(port, cluster, stop.clone()));
     ApiHandle { stop, task }
 }

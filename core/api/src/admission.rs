@@ -23,6 +23,7 @@ use throng_transport::{AdaptiveGate, Feedback, Ticket};
 use crate::call_limit::is_exempt;
 use crate::error::ApiError;
 use crate::limits::{CALL_QUEUE, CALL_QUEUE_TIMEOUT, CALLS_MAX, RETRY_AFTER_S};
+use crate::staff::audit;
 
 tokio::task_local! {
     /// The feedback of the current call, unless it fails.
@@ -65,6 +66,7 @@ pub struct Call {
     share: OnceLock<(Class, Flow, Owners)>,
     excess: OnceLock<OverloadMarker>,
     ticket: Mutex<Option<Ticket>>,
+    pub audit: audit::Slot,
 }
 
 /// Marks the response to a call that found no room in the queue. The listener delays it as backpressure: a prompt refusal frees the
@@ -79,6 +81,7 @@ pub async fn track(admission: Arc<Admission>, mut request: Request, next: Next) 
         share: OnceLock::new(),
         excess: OnceLock::new(),
         ticket: Mutex::default(),
+        audit: audit::Slot::default(),
     });
     request.extensions_mut().insert(Arc::clone(&call));
     let run = async { (next.run(request).await, FEEDBACK.with(Cell::get)) };
@@ -93,6 +96,7 @@ pub async fn track(admission: Arc<Admission>, mut request: Request, next: Next) 
             _ => feedback,
         });
     }
+    call.audit.finish(response.status()).await;
     response
 }
 

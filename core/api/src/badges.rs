@@ -124,7 +124,7 @@ impl Badge {
 ))]
 pub async fn count_unread(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Parameters(options): Parameters<UnreadOptions>,
 ) -> Result<Json<Badge>, ApiError> {

@@ -180,7 +180,7 @@ pub async fn register(
 ))]
 pub async fn ban_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
     OptionalJson(new): OptionalJson<NewBan>,
 ) -> Result<Json<FenceAck>, ApiError> {
@@ -199,7 +199,8 @@ pub async fn ban_user(
         staff: new.staff,
         reason: new.reason,
     };
-    (request.by, request.note) = actor.resolve(&api, &app, &group).await?;
+    (request.by, request.note) = actor.resolve(&api, &caller, &group).await?;
+    let app = caller.app;
     request.users = match number_or_zero(&api, &app, &user).await? {
         UserNumber(0) => register(&api, &app, &group, &request, vec![user]).await?,
         number => vec![(user, number)],
@@ -220,11 +221,12 @@ pub async fn ban_user(
 ))]
 pub async fn unban_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
     Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<UnbanResult>, ApiError> {
-    let (by, note) = actor.resolve(&api, &app, &group).await?;
+    let (by, note) = actor.resolve(&api, &caller, &group).await?;
+    let app = caller.app;
     let number = number_or_zero(&api, &app, &user).await?;
     let existed = api
         .call(rpc!(BanRequest::Unban { number, by, note }).of(&app, &group))
@@ -244,7 +246,7 @@ pub async fn unban_user(
 ))]
 pub async fn get_ban(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
 ) -> Result<Json<Ban>, ApiError> {
     let number = number_or_zero(&api, &app, &user).await?;
@@ -269,7 +271,7 @@ pub async fn get_ban(
 ))]
 pub async fn list_bans(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(params): Parameters<MembersAfter>,
 ) -> Result<Json<Bans>, ApiError> {

@@ -371,6 +371,10 @@ async fn change(
     ChangeOptions { actor, lock, notify }: ChangeOptions,
     change: StoredChange,
 ) -> Result<Json<ChangeAck>, ApiError> {
+    let actor = match change.said {
+        Change::Recall | Change::Delete => actor.attributed(&caller.identity)?,
+        _ => actor,
+    };
     let (note, by) = (actor.note()?, actor.by);
     let target = position("message", &message)?;
     change

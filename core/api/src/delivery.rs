@@ -132,7 +132,7 @@ pub struct EffectiveDelivery {
 ))]
 pub async fn get_group_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<Delivery>, ApiError> {
     let request = rpc!(GroupRequest::Delivery { channel: None });
@@ -154,7 +154,7 @@ pub async fn get_group_delivery(
 ))]
 pub async fn set_group_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Input(new): Input<NewDelivery>,
 ) -> Result<Json<Delivery>, ApiError> {
@@ -179,7 +179,7 @@ pub async fn set_group_delivery(
 ))]
 pub async fn reset_group_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<Delivery>, ApiError> {
     let request = rpc!(GroupRequest::SetDelivery {
@@ -201,7 +201,7 @@ pub async fn reset_group_delivery(
 ))]
 pub async fn get_channel_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<Delivery>, ApiError> {
     let request = rpc!(GroupRequest::Delivery {
@@ -225,7 +225,7 @@ pub async fn get_channel_delivery(
 ))]
 pub async fn set_channel_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Input(new): Input<NewDelivery>,
 ) -> Result<Json<Delivery>, ApiError> {
@@ -250,7 +250,7 @@ pub async fn set_channel_delivery(
 ))]
 pub async fn reset_channel_delivery(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<Delivery>, ApiError> {
     let request = rpc!(GroupRequest::SetDelivery {

@@ -144,7 +144,7 @@ pub struct SignOut {
 ))]
 pub async fn list_devices(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<Devices>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;
@@ -167,7 +167,7 @@ pub async fn list_devices(
 ))]
 pub async fn register_device(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, name)): Names<(UserId, DeviceId)>,
     SecretInput(new): SecretInput<NewDevice>,
 ) -> Result<Json<Devices>, ApiError> {
@@ -213,7 +213,7 @@ struct UserDevices {
 ))]
 pub async fn list_app_devices(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(paging): Parameters<UsersAfter>,
 ) -> Result<Json<AppDevices>, ApiError> {
     let (page, next) = paging.read(&api, &app).await?;
@@ -246,7 +246,7 @@ pub async fn list_app_devices(
 ))]
 pub async fn remove_device(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, name)): Names<(UserId, DeviceId)>,
 ) -> Result<Json<Devices>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;
@@ -270,7 +270,7 @@ pub async fn remove_device(
 ))]
 pub async fn sign_out(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<SignOut>, ApiError> {
     let number = number(&api, &app, &user).await?;

@@ -82,7 +82,7 @@ pub struct BlockedUsers {
 ))]
 pub async fn put_direct_chat(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(users): Names<(UserId, UserId)>,
 ) -> Result<Json<DirectChat>, ApiError> {
     let pair = resolve(&api, &app, users, true).await?;
@@ -111,7 +111,7 @@ pub async fn put_direct_chat(
 ))]
 pub async fn get_direct_chat(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(users): Names<(UserId, UserId)>,
 ) -> Result<Json<DirectChat>, ApiError> {
     let pair = resolve(&api, &app, users, false).await?;
@@ -149,7 +149,7 @@ pub async fn get_direct_chat(
 ))]
 pub async fn block_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(users): Names<(UserId, UserId)>,
 ) -> Result<Json<BlockState>, ApiError> {
     let pair = resolve(&api, &app, users, true).await?;
@@ -174,7 +174,7 @@ pub async fn block_user(
 ))]
 pub async fn unblock_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(users): Names<(UserId, UserId)>,
 ) -> Result<Json<BlockState>, ApiError> {
     let pair = resolve(&api, &app, users, false).await?;
@@ -216,7 +216,7 @@ async fn is_blocked(api: &Api, app: &AppId, pair: &UserPair) -> Result<bool, Api
 ))]
 pub async fn list_blocks(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Parameters(paging): Parameters<BlocksPaging>,
 ) -> Result<Json<BlockedUsers>, ApiError> {

@@ -117,7 +117,7 @@ async fn query_shard(
 ))]
 pub async fn list_users(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(paging): Parameters<UsersAfter>,
 ) -> Result<Json<Users>, ApiError> {
     let (users, next) = paging.read(&api, &app).await?;
@@ -135,7 +135,7 @@ pub async fn list_users(
 ))]
 pub async fn get_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<User>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;
@@ -156,7 +156,7 @@ pub async fn get_user(
 ))]
 pub async fn get_user_by_number(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(text): Names<String>,
 ) -> Result<Json<User>, ApiError> {
     let invalid = |_| ApiError::invalid("the path: `number`: expected a non-negative integer, such as 42");

@@ -97,7 +97,7 @@ struct EventGap {
 ))]
 async fn list_events(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(query): Parameters<EventsQuery>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {

@@ -163,7 +163,7 @@ struct FileUrl {
 ))]
 async fn prepare_upload(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel, id)): Names<(GroupId, ChannelId, String)>,
     Input(new): Input<NewUpload>,
 ) -> Result<Json<Upload>, ApiError> {
@@ -207,10 +207,11 @@ async fn prepare_upload(
 ))]
 async fn get_file_urls(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    caller: Caller,
     Names(target): Names<(GroupId, ChannelId, String)>,
 ) -> Result<Json<FileUrls>, ApiError> {
-    file_urls(api, app, target, false).await
+    crate::staff::privacy::check_message(&api, &caller, &target).await?;
+    file_urls(api, caller.app, target, false).await
 }
 
 /// Get the download URLs of the files that a report keeps
@@ -227,7 +228,7 @@ async fn get_file_urls(
 ))]
 async fn get_report_file_urls(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<(GroupId, ChannelId, String)>,
 ) -> Result<Json<FileUrls>, ApiError> {
     file_urls(api, app, target, true).await

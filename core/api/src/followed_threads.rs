@@ -128,7 +128,7 @@ type Target = (UserId, GroupId, ChannelId, String);
 ))]
 pub async fn list_user_threads(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Parameters(ThreadsAfter { after }): Parameters<ThreadsAfter>,
 ) -> Result<Json<UserThreads>, ApiError> {
@@ -160,7 +160,7 @@ pub async fn list_user_threads(
 ))]
 pub async fn follow_thread(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
 ) -> Result<Json<FollowState>, ApiError> {
     update(&api, &app, target, Some(true), Seq(0)).await?;
@@ -182,7 +182,7 @@ pub async fn follow_thread(
 ))]
 pub async fn unfollow_thread(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
 ) -> Result<Json<FollowState>, ApiError> {
     update(&api, &app, target, Some(false), Seq(0)).await?;
@@ -205,7 +205,7 @@ pub async fn unfollow_thread(
 ))]
 pub async fn mark_thread_read(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
     OptionalJson(new): OptionalJson<NewThreadReadPosition>,
 ) -> Result<Json<ThreadReadAck>, ApiError> {

@@ -21,6 +21,7 @@ use crate::limits::HISTORY_SCAN_PAGES_MAX;
 use crate::messages::{HistoryQuery, Messages};
 #[cfg(test)]
 use crate::openapi::responses::NoChannel;
+use crate::staff::privacy;
 
 /// The parameters of [`HistoryQuery`], and a filter. serde cannot flatten numbers in a query.
 #[derive(Debug, Deserialize)]
@@ -33,6 +34,8 @@ pub struct FilteredQuery {
 }
 
 /// List the message history of a channel
+///
+/// Below the role `admin`, the channel must be public, and changes and targeted messages are left out.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages",
@@ -54,12 +57,15 @@ pub async fn list_messages(
         limit: query.limit,
     };
     let (anchor, direction, limit) = paging.parse()?;
+    privacy::check_channel(&api, &caller, &group, &channel).await?;
+    let sees_all = caller.identity.reads_private_messages();
     let log = LogReader {
         info: find_channel(&api, caller.app, group, channel).await?,
         api,
         direction,
     };
-    let (page, last) = if query.changes.unwrap_or(true) {
+    // A change does not show whether its message is targeted.
+    let (mut page, last) = if sees_all && query.changes.unwrap_or(true) {
         let page = log.page(anchor, limit).await?;
         let last = match direction {
             Direction::After => page.entries.last(),
@@ -70,8 +76,25 @@ pub async fn list_messages(
     } else {
         log.messages(anchor, limit).await?
     };
+    page.entries
+        .retain(|entry| sees_all || !privacy::is_targeted(entry));
     let next = last.filter(|last| log.continues_after(&page, *last));
     Ok(Json(Messages::new(page, next.map(|seq| seq.to_string()))))
+}
+
+/// A message with up to `count` messages on each side.
+pub async fn around(api: Api, info: ChannelInfo, seq: Seq, count: u32) -> Result<Page, ApiError> {
+    let direction = Direction::Before;
+    let mut log = LogReader { api, info, direction };
+    let (mut page, _) = log.messages(Seq(seq.0 + 1), count + 1).await?;
+    log.direction = Direction::After;
+    let (later, _) = log.messages(seq, count).await?;
+    page.entries.extend(later.entries);
+    // Once retention has removed the message, the log's oldest ones would take the place of its neighbours.
+    if later.oldest > seq {
+        page.entries.clear();
+    }
+    Ok(page)
 }
 
 /// Reads a channel's log in one direction, as the app.

@@ -205,7 +205,7 @@ impl ImportMessage {
 ))]
 pub async fn import_messages(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Input(batch): Input<ImportBatch>,
 ) -> Result<Json<ImportAck>, ApiError> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, MatchedPath, Path, Query, Request};
@@ -12,6 +13,7 @@ use serde::de::{DeserializeOwned, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::Api;
+use crate::admission::Call;
 use crate::body::Text;
 use crate::caller::Credential;
 use crate::error::ApiError;
@@ -110,11 +112,15 @@ impl<T: DeserializeOwned + Send> FromRequest<Api> for SecretInput<T> {
     }
 }
 
-/// Reads a body, and checks the API key again: a slow upload can outlast its revocation.
+/// Reads a body, and checks the API key again: a slow upload can outlast its revocation. Then records a write of a role.
 async fn authorized_body(request: Request, api: &Api) -> Result<Text, ApiError> {
     let key = Credential::of(request.headers())?;
+    let call = request.extensions().get::<Arc<Call>>().cloned();
     let body = Text::of(request).await?;
-    key.check(api).await?;
+    if key.check(api).await?.role.is_some() {
+        let call = call.expect("the router tracks every call");
+        call.audit.begin(body.read()?).await?;
+    }
     Ok(body)
 }
 

@@ -144,7 +144,7 @@ pub struct Inviter {
 ))]
 pub async fn create_invitation(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     headers: HeaderMap,
     OptionalJson(new): OptionalJson<NewInvitation>,
@@ -180,7 +180,7 @@ pub async fn create_invitation(
 ))]
 pub async fn list_invitations(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(Inviter { by }): Parameters<Inviter>,
 ) -> Result<Json<Invitations>, ApiError> {
@@ -203,7 +203,7 @@ pub async fn list_invitations(
 ))]
 pub async fn revoke_invitation(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, code)): Names<(GroupId, String)>,
     Parameters(Inviter { by }): Parameters<Inviter>,
 ) -> Result<Json<RevokeResult>, ApiError> {
@@ -229,7 +229,7 @@ pub async fn revoke_invitation(
 ))]
 pub async fn preview_invitation(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, code)): Names<(GroupId, String)>,
 ) -> Result<Json<InvitationPreview>, ApiError> {
     check_code(&code)?;

@@ -31,7 +31,7 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// Generates a key for an app. `kid` must consist of letters, digits, `-` and `_`.
+    /// Generates a key for an app. `kid` must consist of letters, digits, `-` and `_`, followed by `~ROLE` for a limited key.
     pub fn random(app: AppId, kid: &str) -> Self {
         let mut secret = [0; SECRET_BYTES];
         rand::rng().fill_bytes(&mut secret);
@@ -54,7 +54,7 @@ impl Key {
         })
     }
 
-    /// The textual form, including the secret. It grants full access to the app.
+    /// The textual form, including the secret. It grants the key's access to the app.
     pub fn reveal(&self) -> String {
         let Self { app, kid, secret } = self;
         let (app, secret) = (

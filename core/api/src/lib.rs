@@ -1,11 +1,11 @@
 //! The Server API: HTTP and JSON for app back ends, which own groups, channels and memberships.
 //!
 //! ```text
-//!  back end ──TLS──► serve ──► router ──► caller (API key) ──► admission ──► handlers ──► Cluster::ask
+//!  back end ──TLS──► serve ──► router ──► caller (key, role) ──► admission ──► handlers ──► Cluster::ask
 //! ```
 //!
 //! Each handler translates an HTTP request into cluster requests and their replies into JSON. The same
-//! dispatch code executes them as for edges. An API key is scoped to one app. The OpenAPI document is
+//! dispatch code executes them as for edges. An API key is scoped to one app, and a [role](staff) limits it further. The OpenAPI document is
 //! generated from the handlers by a test, committed, and served at `/openapi.json`.
 //!
 //! This crate is stateless except for a one-second cache of API keys, and does not route to shards or
@@ -26,6 +26,7 @@ mod changes;
 mod channel_lookup;
 mod channels;
 mod compat;
+mod console;
 mod content;
 mod deletion;
 mod delivery;
@@ -82,6 +83,8 @@ mod serve;
 pub mod setting_checks;
 mod settings;
 mod signals;
+#[doc(hidden)]
+pub mod staff;
 mod suspensions;
 mod threads;
 mod timeout_stream;
@@ -109,6 +112,8 @@ use throng_protocol::rpc;
 
 #[doc(hidden)]
 pub use annotations::Annotations as AnnotationsJson;
+#[doc(hidden)]
+pub use console::Console;
 pub use key::Key;
 pub use limits::UNIX_MS_MIN;
 pub use serve::{serve, serve_at_most};
@@ -146,6 +151,12 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// The URLs that the operator allows for webhooks. By default, only public ones.
     fn webhook_policy(&self) -> webhooks::UrlPolicy {
         webhooks::UrlPolicy::default()
+    }
+
+    /// The console, if the node serves it.
+    #[doc(hidden)]
+    fn console(&self) -> Option<&Console> {
+        None
     }
 }
 
@@ -206,7 +217,7 @@ async fn around_handler(
 /// Builds the router with all endpoints and the OpenAPI document.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {
     let operations = openapi::operations();
-    let router = routes::router(&operations);
+    let router = routes::router(&operations).merge(console::router());
     let parameters = Arc::new(AcceptedParameters::new(operations));
     let shared = (
         Arc::clone(&parameters),

@@ -271,7 +271,7 @@ pub async fn remove_member(
     }): Parameters<MembershipQuery>,
 ) -> Result<Json<FenceAck>, ApiError> {
     let (by, note) = Sanctioner { by, staff, reason }
-        .resolve(&api, &caller.app, &group)
+        .resolve(&api, &caller, &group)
         .await?;
     let number = member_number(&api, &caller.app, &group, &user).await?;
     let request = rpc!(FenceRequest::Kick {
@@ -337,7 +337,7 @@ async fn set_mute(
     until_ms: u64,
     actor: Sanctioner,
 ) -> Result<Json<FenceAck>, ApiError> {
-    let (by, note) = actor.resolve(api, &caller.app, &group).await?;
+    let (by, note) = actor.resolve(api, &caller, &group).await?;
     let number = member_number(api, &caller.app, &group, &user).await?;
     let request = rpc!(FenceRequest::Mute {
         user,

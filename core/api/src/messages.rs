@@ -361,8 +361,10 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
 pub async fn get_message(
     State(api): State<Api>,
     caller: Caller,
-    Names((group, channel, message)): Names<(GroupId, ChannelId, String)>,
+    Names(target): Names<(GroupId, ChannelId, String)>,
 ) -> Result<Json<Message>, ApiError> {
+    crate::staff::privacy::check_message(&api, &caller, &target).await?;
+    let (group, channel, message) = target;
     Ok(Json(
         read_message(&api, caller.app, group, channel, &message).await?,
     ))
@@ -376,6 +378,17 @@ pub async fn read_message(
     channel: ChannelId,
     message: &str,
 ) -> Result<Message, ApiError> {
+    let (epoch, entry) = read_entry(api, app, group, channel, message).await?;
+    Ok(Message::new(epoch, entry))
+}
+
+pub async fn read_entry(
+    api: &Api,
+    app: AppId,
+    group: GroupId,
+    channel: ChannelId,
+    message: &str,
+) -> Result<(Epoch, Entry), ApiError> {
     let position = changes::position("message", message)?;
     let info = find_channel(api, app, group, channel).await?;
     let request = rpc!(ChannelRequest::Messages {
@@ -386,7 +399,7 @@ pub async fn read_message(
     .of(info.shard, info.number);
     let mut page = channel_lookup::call(api, &info, request).await?;
     match page.entries.pop() {
-        Some(entry) => Ok(Message::new(page.epoch, entry)),
+        Some(entry) => Ok((page.epoch, entry)),
         None => {
             let text = format!("there is no message {message}");
             Err(ApiError::new(Code::TargetUnknown, text))

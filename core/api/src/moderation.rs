@@ -18,7 +18,7 @@ pub use client::hook_client;
 pub(crate) use policies::{check_policy, remove_override};
 pub(crate) use word_lists::check_word_list;
 
-use crate::caller::Caller;
+use crate::caller::{Caller, Identity};
 use crate::error::ApiError;
 use crate::input::Names;
 use crate::routes::{Routes, routes};
@@ -47,16 +47,17 @@ pub(crate) const ROUTES: Routes = routes![
 struct NamedResource {
     app: AppId,
     name: String,
+    identity: Identity,
 }
 
 impl FromRequestParts<Api> for NamedResource {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let Caller { app } = Caller::from_request_parts(parts, api).await?;
+        let Caller { app, identity } = Caller::from_request_parts(parts, api).await?;
         let Names(name) = Names::<String>::from_request_parts(parts, api).await?;
         webhooks::check_name(&name)?;
-        Ok(Self { app, name })
+        Ok(Self { app, name, identity })
     }
 }
 

@@ -88,7 +88,7 @@ pub struct UserMatches {
 ))]
 pub async fn search_members(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(search): Parameters<MemberSearch>,
 ) -> Result<Json<MemberMatches>, ApiError> {
@@ -115,7 +115,7 @@ pub async fn search_members(
 ))]
 pub async fn search_users(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(search): Parameters<UserSearch>,
 ) -> Result<Json<UserMatches>, ApiError> {
     let query = query(search.prefix, search.limit)?;

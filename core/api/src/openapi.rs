@@ -16,6 +16,8 @@ use axum::response::IntoResponse;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use crate::staff::Role;
+
 /// The message for a document that does not match the handlers.
 pub const STALE: &str = "core/api/openapi.json is stale; run `THRONG_WRITE_OPENAPI=1 cargo test-package throng-server-api --lib openapi`";
 
@@ -32,6 +34,8 @@ pub struct Operation {
     /// The names of its query parameters.
     pub parameters: Vec<&'static str>,
     pub accepts_body: bool,
+    /// The lowest role that may call it; `None` if it needs an unrestricted key.
+    pub role: Option<Role>,
 }
 
 /// All operations of the document, in no particular order.
@@ -50,6 +54,7 @@ pub fn operations() -> Vec<Operation> {
                 path,
                 parameters: in_query.map(|parameter| parameter.name).collect(),
                 accepts_body: operation.request_body.is_some(),
+                role: Role::required_by(operation.operation_id),
             });
         }
     }

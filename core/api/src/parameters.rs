@@ -28,8 +28,12 @@ impl AcceptedParameters {
         Self(operations.into_iter().map(entry).collect())
     }
 
+    pub fn all(&self) -> impl Iterator<Item = &Operation> {
+        self.0.values()
+    }
+
     /// The accepted inputs of an operation; `None` if it does not exist.
-    fn operation(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Operation> {
+    pub fn operation(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Operation> {
         let method = match method {
             &Method::HEAD => Method::GET,
             method => method.clone(),
@@ -66,7 +70,7 @@ impl AcceptedParameters {
 }
 
 /// The percent-decoded names of a request's query parameters.
-fn query_names(uri: &Uri) -> Result<Vec<String>, ApiError> {
+pub fn query_names(uri: &Uri) -> Result<Vec<String>, ApiError> {
     let names: Result<Query<Vec<(String, String)>>, _> = Query::try_from_uri(uri);
     let Query(pairs) = names.map_err(|error| ApiError::invalid(error.body_text()))?;
     Ok(pairs.into_iter().map(|(name, _)| name).collect())

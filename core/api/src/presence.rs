@@ -91,7 +91,7 @@ pub struct Presence {
 ))]
 pub async fn set_presence_visibility(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Input(PresenceVisibility { visible }): Input<PresenceVisibility>,
 ) -> Result<Json<PresenceVisibility>, ApiError> {
@@ -111,7 +111,7 @@ pub async fn set_presence_visibility(
 ))]
 pub async fn query_presence(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Input(PresenceQuery { users }): Input<PresenceQuery>,
 ) -> Result<Json<Presence>, ApiError> {
     if !(1..=ONLINE_USERS_MAX).contains(&users.len()) {

@@ -29,7 +29,7 @@ use crate::{Api, user_numbers};
 ))]
 pub async fn get_app_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<AppRateLimits>, ApiError> {
     let targets = Scope::ALL.iter().copied().flat_map(defaults).collect();
     Ok(Json(AppRateLimits::new(&rules(&api, &app, targets).await?)))
@@ -44,7 +44,7 @@ pub async fn get_app_rate_limits(
 ))]
 pub async fn get_default_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(scope): Names<String>,
 ) -> Result<Json<RateLimits>, ApiError> {
     effective(&api, &app, default_target(&scope)?).await
@@ -65,7 +65,7 @@ pub async fn get_default_rate_limits(
 ))]
 pub async fn update_default_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(scope): Names<String>,
     Input(patch): Input<RateLimitsPatch>,
 ) -> Result<Json<RateLimits>, ApiError> {
@@ -82,7 +82,7 @@ pub async fn update_default_rate_limits(
 ))]
 pub async fn get_group_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<RateLimits>, ApiError> {
     api.call(rpc!(GroupRequest::Info).of(&app, &group)).await?;
@@ -104,7 +104,7 @@ pub async fn get_group_rate_limits(
 ))]
 pub async fn update_group_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Input(patch): Input<RateLimitsPatch>,
 ) -> Result<Json<RateLimits>, ApiError> {
@@ -134,7 +134,7 @@ pub async fn update_group_rate_limits(
 ))]
 pub async fn get_channel_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<RateLimits>, ApiError> {
     let info = find_channel(&api, app, group, channel).await?;
@@ -156,7 +156,7 @@ pub async fn get_channel_rate_limits(
 ))]
 pub async fn update_channel_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Input(patch): Input<RateLimitsPatch>,
 ) -> Result<Json<RateLimits>, ApiError> {
@@ -178,7 +178,7 @@ pub async fn update_channel_rate_limits(
 ))]
 pub async fn get_user_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<RateLimits>, ApiError> {
     let number = user_numbers::number_or_zero(&api, &app, &user).await?;
@@ -200,7 +200,7 @@ pub async fn get_user_rate_limits(
 ))]
 pub async fn update_user_rate_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Input(patch): Input<RateLimitsPatch>,
 ) -> Result<Json<RateLimits>, ApiError> {

@@ -107,7 +107,7 @@ type MemberTarget = (GroupId, ChannelId, String, String, UserId);
 ))]
 async fn add_reaction(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel, message, reaction, user)): Names<MemberTarget>,
 ) -> Result<Json<ReactionState>, ApiError> {
     let target = (group, channel, message, reaction);
@@ -130,7 +130,7 @@ async fn add_reaction(
 ))]
 async fn remove_reaction(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel, message, reaction, user)): Names<MemberTarget>,
 ) -> Result<Json<ReactionState>, ApiError> {
     let target = (group, channel, message, reaction);
@@ -154,7 +154,7 @@ async fn remove_reaction(
 ))]
 async fn clear_reaction(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
     Parameters(DeleteQuery { by }): Parameters<DeleteQuery>,
 ) -> Result<Json<ReactionState>, ApiError> {
@@ -175,7 +175,7 @@ async fn clear_reaction(
 ))]
 async fn list_reactors(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel, message, reaction)): Names<Target>,
     Parameters(paging): Parameters<ReactorsAfter>,
 ) -> Result<Json<Reactors>, ApiError> {
@@ -210,7 +210,7 @@ async fn list_reactors(
 ))]
 async fn query_reactions(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Input(query): Input<ReactionQuery>,
 ) -> Result<Json<MemberReactions>, ApiError> {

@@ -49,7 +49,7 @@ pub struct ReadPosition {
 ))]
 pub async fn mark_read(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
     OptionalJson(new): OptionalJson<NewReadPosition>,
 ) -> Result<Json<ReadPosition>, ApiError> {

@@ -66,7 +66,7 @@ struct ReceiptSharing {
 ))]
 async fn list_receipts(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<Receipts>, ApiError> {
     let info = find_channel(&api, app, group, channel).await?;
@@ -89,7 +89,7 @@ async fn list_receipts(
 ))]
 async fn get_receipt_sharing(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<ReceiptSharing>, ApiError> {
     update_sharing(&api, app, user, None).await
@@ -107,7 +107,7 @@ async fn get_receipt_sharing(
 ))]
 async fn set_receipt_sharing(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Input(ReceiptSharing { sharing }): Input<ReceiptSharing>,
 ) -> Result<Json<ReceiptSharing>, ApiError> {

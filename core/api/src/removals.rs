@@ -85,7 +85,7 @@ pub async fn remove_members(
         );
         return Err(ApiError::invalid(text).with_fields(&["joined_after_ms"]));
     }
-    let note = note(removal.staff, removal.reason)?;
+    let note = note(caller.identity.staff(None, removal.staff)?, removal.reason)?;
     let request = match removal.ban {
         None => rpc!(FenceRequest::Remove {
             members: existing(api, app, removal.users).await?,

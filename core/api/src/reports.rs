@@ -17,25 +17,31 @@ use throng_protocol::model::ReportReason;
 use throng_protocol::placement::Plane;
 use throng_protocol::rpc;
 
-use crate::Api;
 use crate::caller::Caller;
 use crate::changes::{member, message_id, position};
 use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::error::ApiError;
 use crate::files::Attachment;
 use crate::input::{Names, OptionalJson, Parameters, limit, non_null};
+use crate::messages::Messages;
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion4, NeedsVersion5, NoGroup};
 use crate::replies::extent;
 use crate::routes::{Routes, routes};
 use crate::sanctions::Sanctioner;
+use crate::staff::privacy::is_targeted;
 use crate::user_numbers::requester;
+use crate::{Api, history};
+
+/// The messages on each side of a reported one that staff can read.
+const CONTEXT_MESSAGES: u32 = 10;
 
 pub(crate) const ROUTES: Routes = routes![
     "reports",
     list_reports,
     list_group_reports,
     get_report,
+    get_report_context,
     report_message,
     close_report
 ];
@@ -208,7 +214,7 @@ type Target = (GroupId, ChannelId, String);
 ))]
 async fn list_reports(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(paging): Parameters<ReportsAfter>,
 ) -> Result<Json<Reports>, ApiError> {
     list(&api, &app, None, paging).await
@@ -227,7 +233,7 @@ async fn list_reports(
 ))]
 async fn list_group_reports(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(paging): Parameters<ReportsAfter>,
 ) -> Result<Json<Reports>, ApiError> {
@@ -246,19 +252,58 @@ async fn list_group_reports(
 ))]
 async fn get_report(
     State(api): State<Api>,
-    Caller { app }: Caller,
-    Names((group, channel, message)): Names<Target>,
+    Caller { app, .. }: Caller,
+    Names(target): Names<Target>,
 ) -> Result<Json<MessageReport>, ApiError> {
+    Ok(Json(
+        find(&api, &app, &target).await?.ok_or_else(no_report)?.into(),
+    ))
+}
+
+/// Get the messages around a reported one
+///
+/// Up to ten before and ten after it, in their current state. Below the role `admin`, other targeted messages are left out.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report/context",
+    responses(
+        (status = OK, description = "The messages, the reported one included", body = Messages),
+        (status = NOT_FOUND, description = "No such group or channel, or the message has no open report"),
+        NeedsVersion5,
+    ),
+))]
+async fn get_report_context(
+    State(api): State<Api>,
+    Caller { app, identity }: Caller,
+    Names(target): Names<Target>,
+) -> Result<Json<Messages>, ApiError> {
+    let report = find(&api, &app, &target).await?.ok_or_else(no_report)?;
+    let info = find_channel(&api, app, target.0, target.1).await?;
+    let seq = report.position.seq;
+    let mut page = history::around(api, info, seq, CONTEXT_MESSAGES).await?;
+    if !identity.reads_private_messages() {
+        page.entries
+            .retain(|entry| entry.seq == seq || !is_targeted(entry));
+    }
+    Ok(Json(Messages::new(page, None)))
+}
+
+/// The open report of a message.
+pub(crate) async fn find(api: &Api, app: &AppId, target: &Target) -> Result<Option<OpenReport>, ApiError> {
+    let (app, (group, channel, message)) = (app.clone(), target.clone());
     let position = position("message", &message)?;
-    let info = find_channel(&api, app.clone(), group.clone(), channel).await?;
+    let info = find_channel(api, app.clone(), group.clone(), channel).await?;
     let filter = ReportFilter {
         message: Some((info.number, position)),
         ..ReportFilter::default()
     };
     let queue = ReportQueue::Group(Requester::App { app, group });
-    let mut page = query_shard(&api, info.shard, (queue, filter), QueuePosition::default(), 1).await?;
-    let missing = || ApiError::new(Code::TargetUnknown, "the message has no open report");
-    Ok(Json(page.reports.pop().ok_or_else(missing)?.into()))
+    let mut page = query_shard(api, info.shard, (queue, filter), QueuePosition::default(), 1).await?;
+    Ok(page.reports.pop())
+}
+
+fn no_report() -> ApiError {
+    ApiError::new(Code::TargetUnknown, "the message has no open report")
 }
 
 /// Report a message
@@ -277,7 +322,7 @@ async fn get_report(
 ))]
 async fn report_message(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
     OptionalJson(new): OptionalJson<NewReport>,
 ) -> Result<Json<ReportState>, ApiError> {
@@ -307,10 +352,11 @@ fn reason_named(name: &str) -> Result<ReportReason, ApiError> {
 ))]
 async fn close_report(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, identity }: Caller,
     Names(target): Names<Target>,
     Parameters(actor): Parameters<Sanctioner>,
 ) -> Result<Json<ReportState>, ApiError> {
+    let actor = actor.attributed(&identity)?;
     change_report(&api, &app, target, actor, ReportChange::Close).await
 }
 

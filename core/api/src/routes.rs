@@ -226,6 +226,7 @@ pub const ALL: &[Routes] = &[
     crate::reports::ROUTES,
     crate::suspensions::ROUTES,
     crate::invitations::ROUTES,
+    crate::staff::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,
     routes!["api", openapi::read_document],

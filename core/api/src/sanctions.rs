@@ -2,10 +2,11 @@
 
 use serde::Deserialize;
 use throng_protocol::cluster::sanctions::Note;
-use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
+use throng_protocol::ids::{GroupId, UserId, UserNumber};
 
 use crate::Api;
 use crate::access_requests::Actor;
+use crate::caller::{Caller, Identity};
 use crate::error::ApiError;
 
 /// The actor and the reason of a request.
@@ -24,6 +25,12 @@ pub struct Sanctioner {
 }
 
 impl Sanctioner {
+    /// With the name of the caller's staff token, if it has one.
+    pub fn attributed(mut self, identity: &Identity) -> Result<Self, ApiError> {
+        self.staff = identity.staff(self.by.as_ref(), self.staff)?;
+        Ok(self)
+    }
+
     /// The validated note.
     pub fn note(&self) -> Result<Note, ApiError> {
         if self.by.is_some() && self.staff.is_some() {
@@ -39,11 +46,15 @@ impl Sanctioner {
     pub async fn resolve(
         self,
         api: &Api,
-        app: &AppId,
+        caller: &Caller,
         group: &GroupId,
     ) -> Result<(Option<UserNumber>, Note), ApiError> {
-        let note = self.note()?;
-        Ok((Actor { by: self.by }.number(api, app, group).await?, note))
+        let actor = self.attributed(&caller.identity)?;
+        let note = actor.note()?;
+        Ok((
+            Actor { by: actor.by }.number(api, &caller.app, group).await?,
+            note,
+        ))
     }
 }
 

@@ -86,7 +86,7 @@ struct SearchHit {
 ))]
 async fn search_messages(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(input): Parameters<SearchParameters>,
 ) -> Result<Json<SearchPage>, ApiError> {

@@ -113,7 +113,7 @@ pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json
 ))]
 pub async fn update_settings(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Input(patch): Input<SettingsPatch>,
 ) -> Result<Json<Settings>, ApiError> {
     patch.check()?;

@@ -135,7 +135,7 @@ struct UserDeletion {
 ))]
 async fn suspend_user(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, identity }: Caller,
     Names(user): Names<UserId>,
     OptionalJson(new): OptionalJson<NewSuspension>,
 ) -> Result<Json<SuspensionChanged>, ApiError> {
@@ -146,7 +146,7 @@ async fn suspend_user(
         locked: false,
     };
     let terms = terms.request("", "suspension")?;
-    let note = note(new.staff, new.reason)?;
+    let note = note(identity.staff(None, new.staff)?, new.reason)?;
     let update = SuspensionUpdate {
         number: number(&api, &app, &user).await?,
         app,
@@ -174,12 +174,12 @@ async fn suspend_user(
 ))]
 async fn lift_suspension(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, identity }: Caller,
     Names(user): Names<UserId>,
     Parameters(query): Parameters<LiftQuery>,
 ) -> Result<Json<SuspensionChanged>, ApiError> {
     let update = SuspensionUpdate {
-        note: note(query.staff, query.reason)?,
+        note: note(identity.staff(None, query.staff)?, query.reason)?,
         number: number_or_zero(&api, &app, &user).await?,
         app,
         user,
@@ -203,7 +203,7 @@ async fn lift_suspension(
 ))]
 async fn get_suspension(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<Suspension>, ApiError> {
     let number = number_or_zero(&api, &app, &user).await?;
@@ -228,7 +228,7 @@ async fn get_suspension(
 ))]
 async fn list_suspensions(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(params): Parameters<MembersAfter>,
 ) -> Result<Json<Suspensions>, ApiError> {
     let limit = limit(params.limit, MEMBERS_PAGE_MAX, MEMBERS_PAGE_MAX)?;
@@ -251,7 +251,7 @@ async fn list_suspensions(
 ))]
 async fn get_user_deletion(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<UserDeletion>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;

@@ -56,7 +56,7 @@ type Target = (GroupId, ChannelId, String);
 ))]
 async fn list_replies(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel, message)): Names<Target>,
     Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Json<Messages>, ApiError> {
@@ -76,7 +76,7 @@ async fn list_replies(
 ))]
 async fn list_threads(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(names): Names<(GroupId, ChannelId)>,
     Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Json<Messages>, ApiError> {
@@ -94,7 +94,7 @@ async fn list_threads(
 ))]
 async fn list_pins(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(names): Names<(GroupId, ChannelId)>,
     Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Json<Messages>, ApiError> {
@@ -118,7 +118,7 @@ async fn list_pins(
 ))]
 async fn pin_message(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
     Parameters(DeleteQuery { by }): Parameters<DeleteQuery>,
 ) -> Result<Json<PinState>, ApiError> {
@@ -141,7 +141,7 @@ async fn pin_message(
 ))]
 async fn unpin_message(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(target): Names<Target>,
     Parameters(DeleteQuery { by }): Parameters<DeleteQuery>,
 ) -> Result<Json<PinState>, ApiError> {

@@ -99,7 +99,7 @@ struct UserReaction {
 ))]
 pub async fn list_user_messages(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Parameters(paging): Parameters<ContentAfter>,
 ) -> Result<Json<UserMessages>, ApiError> {
@@ -128,7 +128,7 @@ pub async fn list_user_messages(
 ))]
 pub async fn list_user_reactions(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Parameters(paging): Parameters<ContentAfter>,
 ) -> Result<Json<UserReactions>, ApiError> {

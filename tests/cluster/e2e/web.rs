@@ -130,6 +130,13 @@ fn web_app(files: &str) {
 }
 
 #[test]
+fn staff_moderate_in_the_console() {
+    let throng = throng();
+    let binary = throng.path().to_str().expect("a path in UTF-8");
+    in_a_browser_with("console", ".*", &[], &[("THRONG", binary)]);
+}
+
+#[test]
 fn the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links() {
     in_a_browser("sdk", ".*");
 }

@@ -95,7 +95,7 @@ pub struct ImportLimits {
 ))]
 pub async fn list_import_records(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Parameters(query): Parameters<RecordsQuery>,
 ) -> Result<Json<ImporterRecords>, ApiError> {
     let prefix = query.prefix.unwrap_or_default();
@@ -128,7 +128,7 @@ pub async fn list_import_records(
 ))]
 pub async fn write_import_records(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Input(ImporterWrite { records }): Input<ImporterWrite>,
 ) -> Result<Json<ImporterWritten>, ApiError> {
     let written = records.len();
@@ -168,7 +168,7 @@ async fn write(api: Api, app: AppId, input: Vec<ImporterRecord>) -> Result<(), A
 ))]
 pub async fn get_import_limits(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<ImportLimits>, ApiError> {
     let limits = api.call(rpc!(ImporterRequest::Limits { app })).await?;
     Ok(Json(ImportLimits {

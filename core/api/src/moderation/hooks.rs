@@ -12,7 +12,7 @@ use throng_protocol::rpc;
 
 use super::{DeletedListOrHook, NamedResource, change, read};
 use crate::Api;
-use crate::caller::Caller;
+use crate::caller::{Caller, Identity};
 use crate::error::ApiError;
 use crate::input::Input;
 #[cfg(test)]
@@ -104,9 +104,9 @@ pub(super) struct PreSendHooks {
 ))]
 pub(super) async fn list_hooks(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, identity }: Caller,
 ) -> Result<Json<PreSendHooks>, ApiError> {
-    let hooks = all(&api, app, false).await?;
+    let hooks = all(&api, app, &identity, false).await?;
     Ok(Json(PreSendHooks { hooks }))
 }
 
@@ -177,7 +177,7 @@ pub(super) async fn get_hook(
 ))]
 pub(super) async fn delete_hook(
     State(api): State<Api>,
-    NamedResource { app, name }: NamedResource,
+    NamedResource { app, name, .. }: NamedResource,
 ) -> Result<Json<DeletedListOrHook>, ApiError> {
     let (config, _) = read(&api, &app, None).await?;
     let existed = config.hooks.iter().any(|hook| hook.name == name);
@@ -187,16 +187,21 @@ pub(super) async fn delete_hook(
 
 async fn handle_one(
     api: &Api,
-    NamedResource { app, name }: NamedResource,
+    NamedResource { app, name, identity }: NamedResource,
     with_secret: bool,
 ) -> Result<Json<PreSendHook>, ApiError> {
-    let hooks = all(api, app, with_secret).await?;
+    let hooks = all(api, app, &identity, with_secret).await?;
     let hook = hooks.into_iter().find(|hook| hook.name == name);
     hook.map(Json)
         .ok_or_else(|| ApiError::new(Code::TargetUnknown, format!("there is no hook {name}")))
 }
 
-async fn all(api: &Api, app: AppId, with_secrets: bool) -> Result<Vec<PreSendHook>, ApiError> {
+async fn all(
+    api: &Api,
+    app: AppId,
+    identity: &Identity,
+    with_secrets: bool,
+) -> Result<Vec<PreSendHook>, ApiError> {
     let (config, _) = read(api, &app, None).await?;
     let statuses = api.call(rpc!(ModerationRequest::HookStatus { app })).await?;
     let describe = |hook: Hook| {
@@ -204,7 +209,7 @@ async fn all(api: &Api, app: AppId, with_secrets: bool) -> Result<Vec<PreSendHoo
         let status: HookStatus = status.map(|(_, status)| status.clone()).unwrap_or_default();
         PreSendHook {
             name: hook.name,
-            url: hook.url,
+            url: identity.visible_url(hook.url),
             timeout_ms: hook.timeout_ms,
             on_failure: if hook.fails_open { "allow" } else { "reject" },
             review_names: hook.reviews_names,

@@ -49,13 +49,17 @@ pub(super) struct EffectiveModeration {
     path = "/v1/moderation/policy",
     responses((status = OK, description = "The policy", body = EffectiveModeration), NeedsVersion4),
 ))]
-pub(super) async fn get_moderation_policy(State(api): State<Api>, Caller { app }: Caller) -> PolicyResponse {
+pub(super) async fn get_moderation_policy(
+    State(api): State<Api>,
+    Caller { app, .. }: Caller,
+) -> PolicyResponse {
     effective(&api, &app, None).await
 }
 
 /// Set the app's default moderation policy
 ///
-/// It applies to the groups without a policy of their own, to direct chats, to the names of new groups, and to profiles. Idempotent.
+/// It applies to the groups without a policy of their own, to direct chats, to the names of new groups, and to profiles. A role can change
+/// only `word_lists`. Idempotent.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/moderation/policy",
@@ -64,10 +68,20 @@ pub(super) async fn get_moderation_policy(State(api): State<Api>, Caller { app }
 ))]
 pub(super) async fn set_moderation_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, identity }: Caller,
     Input(new): Input<NewModerationPolicy>,
 ) -> PolicyResponse {
-    set(&api, &app, None, Some(new)).await
+    if identity.role.is_none() {
+        return set(&api, &app, None, Some(new)).await;
+    }
+    // The hook decides where messages go for review. The change below leaves it alone, even if a back end replaces it meanwhile.
+    if new.hook != read(&api, &app, None).await?.0.default.hook {
+        let text = "a role cannot change the hook of a policy; send the current `hook`";
+        return Err(ApiError::new(Code::Forbidden, text));
+    }
+    let word_lists = new.word_lists.unwrap_or_default();
+    change(&api, &app, ModerationChange::SelectWordLists(word_lists)).await?;
+    effective(&api, &app, None).await
 }
 
 /// Clear the app's default moderation policy
@@ -80,7 +94,7 @@ pub(super) async fn set_moderation_policy(
 ))]
 pub(super) async fn remove_moderation_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> PolicyResponse {
     set(&api, &app, None, None).await
 }
@@ -93,7 +107,7 @@ pub(super) async fn remove_moderation_policy(
 ))]
 pub(super) async fn get_group_moderation_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> PolicyResponse {
     api.call(rpc!(GroupRequest::Info).of(&app, &group)).await?;
@@ -115,7 +129,7 @@ pub(super) async fn get_group_moderation_policy(
 ))]
 pub(super) async fn set_group_moderation_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Input(new): Input<NewModerationPolicy>,
 ) -> PolicyResponse {
@@ -141,7 +155,7 @@ pub(super) async fn set_group_moderation_policy(
 ))]
 pub(super) async fn remove_group_moderation_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> PolicyResponse {
     set(&api, &app, Some(group), None).await

@@ -152,7 +152,7 @@ fn action_name(action: WordAction) -> &'static str {
 ))]
 pub(super) async fn list_word_lists(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<WordLists>, ApiError> {
     let lists = read(&api, &app, None).await?.0.word_lists.into_iter();
     let word_lists = lists.map(WordList::from).collect();
@@ -173,7 +173,7 @@ pub(super) async fn list_word_lists(
 ))]
 pub(super) async fn put_word_list(
     State(api): State<Api>,
-    NamedResource { app, name }: NamedResource,
+    NamedResource { app, name, .. }: NamedResource,
     Input(new): Input<NewWordList>,
 ) -> Result<Json<WordList>, ApiError> {
     let action = match new.action {
@@ -232,7 +232,7 @@ pub(super) async fn get_word_list(
 ))]
 pub(super) async fn delete_word_list(
     State(api): State<Api>,
-    NamedResource { app, name }: NamedResource,
+    NamedResource { app, name, .. }: NamedResource,
 ) -> Result<Json<DeletedListOrHook>, ApiError> {
     let (config, _) = read(&api, &app, None).await?;
     let existed = config.word_lists.iter().any(|list| list.name == name);
@@ -260,7 +260,7 @@ pub(super) async fn delete_word_list(
 ))]
 pub(super) async fn check_text(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Input(TextCheck { text, group }): Input<TextCheck>,
 ) -> Result<Json<CheckedText>, ApiError> {
     if text.len() > BODY_BYTES_MAX {

@@ -57,7 +57,7 @@ pub struct NewNotificationDefault {
 ))]
 pub async fn get_group_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
     let scope = Scope::new(app, group, None);
@@ -80,7 +80,7 @@ pub async fn get_group_notification_default(
 ))]
 pub async fn set_group_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewNotificationDefault>,
@@ -103,7 +103,7 @@ pub async fn set_group_notification_default(
 ))]
 pub async fn remove_group_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
@@ -122,7 +122,7 @@ pub async fn remove_group_notification_default(
 ))]
 pub async fn get_channel_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
     let scope = Scope::new(app, group, Some(channel));
@@ -145,7 +145,7 @@ pub async fn get_channel_notification_default(
 ))]
 pub async fn set_channel_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewNotificationDefault>,
@@ -174,7 +174,7 @@ pub async fn set_channel_notification_default(
 ))]
 pub async fn remove_channel_notification_default(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<NotificationDefault>, ApiError> {

@@ -66,7 +66,7 @@ impl UserNotificationsPatch {
 ))]
 pub async fn get_user_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<UserNotifications>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;
@@ -88,7 +88,7 @@ pub async fn get_user_notifications(
 ))]
 pub async fn update_user_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     Input(patch): Input<UserNotificationsPatch>,
 ) -> Result<Json<UserNotifications>, ApiError> {

@@ -69,7 +69,7 @@ pub struct TimeQuery {
 ))]
 pub async fn get_group_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group)): Names<(UserId, GroupId)>,
     Parameters(query): Parameters<TimeQuery>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
@@ -91,7 +91,7 @@ pub async fn get_group_notifications(
 ))]
 pub async fn set_group_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group)): Names<(UserId, GroupId)>,
     Input(new): Input<NewNotificationSetting>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
@@ -112,7 +112,7 @@ pub async fn set_group_notifications(
 ))]
 pub async fn remove_group_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group)): Names<(UserId, GroupId)>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
     write(&api, user, Scope::new(app, group, None), None).await
@@ -131,7 +131,7 @@ pub async fn remove_group_notifications(
 ))]
 pub async fn get_channel_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
     Parameters(query): Parameters<TimeQuery>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
@@ -153,7 +153,7 @@ pub async fn get_channel_notifications(
 ))]
 pub async fn set_channel_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
     Input(new): Input<NewNotificationSetting>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
@@ -174,7 +174,7 @@ pub async fn set_channel_notifications(
 ))]
 pub async fn remove_channel_notifications(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
 ) -> Result<Json<MemberNotifications>, ApiError> {
     write(&api, user, Scope::new(app, group, Some(channel)), None).await

@@ -10,13 +10,14 @@ use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
 use super::responses::with_body;
 use super::{DOCUMENT, STALE, refine};
 use crate::error::{ErrorBody, ErrorDetail};
+use crate::staff::Role;
 use crate::{call_limit, routes, webhooks};
 
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "throng Server API",
-        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters. Length limits count bytes of UTF-8. Unknown fields of a request are refused. Ignore unknown fields and values of a response: later releases add some.",
+        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. A staff token, or a key with a role, may call only the operations whose `x-role` is its role or a lower one, and otherwise gets status 403. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters. Length limits count bytes of UTF-8. Unknown fields of a request are refused. Ignore unknown fields and values of a response: later releases add some.",
     ),
     security(("key" = [])),
     modifiers(&WithKey),
@@ -48,6 +49,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "events", description = "The stream of an app's events"),
         (name = "webhooks", description = "Endpoints that receive the stream of events"),
         (name = "settings", description = "Settings of the app"),
+        (name = "staff", description = "Staff tokens, the caller's role, and the audit log"),
         (name = "api", description = "This document"),
     ),
 )]
@@ -97,6 +99,7 @@ fn generated() -> String {
                 // An operation that needs no key has only its own responses.
                 if operation.security.is_none() {
                     add_errors(operation, !call_limit::is_exempt(&method, route));
+                    add_role(operation);
                 }
             }
         }
@@ -166,6 +169,13 @@ fn standard_description(parameter: &str, route: &str) -> &'static str {
         "user_group" => "The user group",
         _ => panic!("declare `{parameter}` in the `params` of {route}"),
     }
+}
+
+/// Names the lowest role of an operation in the extension `x-role`; null if it needs an unrestricted key.
+fn add_role(operation: &mut Operation) {
+    let role = operation.operation_id.as_deref().and_then(Role::required_by);
+    let extensions = operation.extensions.get_or_insert_default();
+    extensions.insert("x-role".to_owned(), json!(role));
 }
 
 /// Adds the common error responses, and [`ErrorBody`] to each error response that declares no body.

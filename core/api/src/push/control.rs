@@ -127,7 +127,7 @@ impl From<Vec<TestResult>> for PushTest {
 ))]
 pub async fn get_push_status(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<AppPushStatus>, ApiError> {
     Ok(Json(AppPushStatus {
         status: status(&api, &app).await?,
@@ -150,7 +150,7 @@ pub async fn get_push_status(
 ))]
 pub async fn pause_push(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     OptionalJson(scope): OptionalJson<PushPauseScope>,
 ) -> Result<Json<PushPause>, ApiError> {
     let provider = scope.check()?;
@@ -180,7 +180,7 @@ pub async fn pause_push(
 ))]
 pub async fn resume_push(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     OptionalJson(scope): OptionalJson<PushPauseScope>,
 ) -> Result<Json<PushPause>, ApiError> {
     let provider = scope.check()?;
@@ -218,7 +218,7 @@ pub async fn resume_push(
 ))]
 pub async fn test_push(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
     OptionalJson(NewPushTest { device }): OptionalJson<NewPushTest>,
 ) -> Result<Json<PushTest>, ApiError> {

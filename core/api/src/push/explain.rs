@@ -128,7 +128,7 @@ impl From<Explanation> for PushExplanation {
 ))]
 pub async fn explain_push(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names((user, group, channel, message)): Names<(UserId, GroupId, ChannelId, String)>,
 ) -> Result<Json<PushExplanation>, ApiError> {
     let seq = changes::position("message", &message)?.seq;

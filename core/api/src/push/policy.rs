@@ -34,7 +34,7 @@ pub struct PushPolicyView {
 ))]
 pub async fn get_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<PushPolicyView>, ApiError> {
     view(&api, app, None, None).await
 }
@@ -53,7 +53,7 @@ pub async fn get_push_policy(
 ))]
 pub async fn set_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Input(new): Input<PushPolicy>,
 ) -> Result<Json<PushPolicyView>, ApiError> {
     view(&api, app, None, Some(new.check()?)).await
@@ -72,7 +72,7 @@ pub async fn set_push_policy(
 ))]
 pub async fn remove_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
 ) -> Result<Json<PushPolicyView>, ApiError> {
     view(&api, app, None, Some(push::PushPolicy::default())).await
 }
@@ -85,7 +85,7 @@ pub async fn remove_push_policy(
 ))]
 pub async fn get_group_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<PushPolicyView>, ApiError> {
     view(&api, app, Some(group), None).await
@@ -106,7 +106,7 @@ pub async fn get_group_push_policy(
 ))]
 pub async fn set_group_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
     Input(new): Input<PushPolicy>,
 ) -> Result<Json<PushPolicyView>, ApiError> {
@@ -127,7 +127,7 @@ pub async fn set_group_push_policy(
 ))]
 pub async fn remove_group_push_policy(
     State(api): State<Api>,
-    Caller { app }: Caller,
+    Caller { app, .. }: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<PushPolicyView>, ApiError> {
     view(&api, app, Some(group), Some(push::PushPolicy::default())).await

@@ -13,7 +13,7 @@ use url::Url;
 
 use super::status::{WebhookStatus, next_event};
 use crate::Api;
-use crate::caller::Caller;
+use crate::caller::{Caller, Identity};
 use crate::error::ApiError;
 use crate::events::{self, Reader, parse_filter, parse_id};
 use crate::input::{Input, Names, OptionalJson};
@@ -41,17 +41,22 @@ pub const ROUTES: Routes = routes![
 struct WebhookRef {
     reader: Reader,
     name: String,
+    identity: Identity,
 }
 
 impl FromRequestParts<Api> for WebhookRef {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let Caller { app } = Caller::from_request_parts(parts, api).await?;
+        let Caller { app, identity } = Caller::from_request_parts(parts, api).await?;
         let Names(name) = Names::<String>::from_request_parts(parts, api).await?;
         check_name(&name)?;
         let reader = Reader::new(api.cluster.clone(), app);
-        Ok(Self { reader, name })
+        Ok(Self {
+            reader,
+            name,
+            identity,
+        })
     }
 }
 
@@ -69,7 +74,8 @@ impl WebhookRef {
             .ok_or_else(|| ApiError::new(Code::TargetUnknown, format!("there is no webhook {}", self.name)))
     }
 
-    async fn status(&self, webhook: Webhook) -> Status {
+    async fn status(&self, mut webhook: Webhook) -> Status {
+        webhook.url = self.identity.visible_url(webhook.url);
         Ok(Json(WebhookStatus::read(&self.reader, webhook).await?))
     }
 
@@ -163,9 +169,15 @@ struct WebhookRotation {
     path = "/v1/webhooks",
     responses((status = OK, description = "The webhooks", body = Webhooks)),
 ))]
-async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result<Json<Webhooks>, ApiError> {
+async fn list_webhooks(
+    State(api): State<Api>,
+    Caller { app, identity }: Caller,
+) -> Result<Json<Webhooks>, ApiError> {
     let reader = Reader::new(api.cluster, app);
-    let webhooks = reader.webhooks(None).await?.into_iter();
+    let webhooks = reader.webhooks(None).await?.into_iter().map(|mut webhook| {
+        webhook.url = identity.visible_url(webhook.url);
+        webhook
+    });
     let webhooks = try_join_all(webhooks.map(|webhook| WebhookStatus::read(&reader, webhook))).await?;
     Ok(Json(Webhooks { webhooks }))
 }

@@ -267,7 +267,11 @@ fn served(world: &World) -> BTreeSet<String> {
     let shown = format!("{:?}", world.router);
     let quoted = shown.split('"').skip(1).step_by(2);
     let paths = quoted.filter(|text| text.starts_with('/') && *text != "/" && !text.contains("__private"));
-    paths.map(str::to_owned).collect()
+    // The console's files are no operations.
+    paths
+        .filter(|path| !path.starts_with("/console"))
+        .map(str::to_owned)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

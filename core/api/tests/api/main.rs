@@ -30,6 +30,7 @@ mod removals;
 mod reports;
 mod sanctions;
 mod search;
+mod staff;
 mod support;
 mod suspensions;
 mod threads;

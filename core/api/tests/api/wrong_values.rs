@@ -57,6 +57,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
 fn valid_body(operation: &Operation) -> Value {
     match operation.id() {
         "put_group" => json!({"creator": "ann"}),
+        "issue_staff_token" => json!({"name": "kim", "role": "viewer"}),
         "send_message" | "modify_message" | "check_text" => json!({"text": "hello"}),
         // Both `after` and `epoch` conflict, so that no replacement of one field leads to a complaint about the time.
         "import_messages" => json!({"after": 0, "epoch": 9, "messages": [{"id": "m", "at_ms": UNIX_MS_MIN}]}),
