@@ -40,5 +40,5 @@ build x86_64 x86_64-linux-android x86_64-linux-android
 )
 
 gradle --no-daemon --project-dir ../android :library:publishReleasePublicationToBuildRepository "$@" >&2
-cp "$out"/android-repository/io/github/throng-chat/throng-android/*/*.aar "$out/throng.aar"
+cp "$out"/android-repository/*/*/*/throng-android/*/*.aar "$out/throng.aar"
 echo "target/throng.aar"

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
-use crate::ids::{AppId, UserId, UserNumber};
+use crate::model::ids::{AppId, UserId, UserNumber};
 
 /// The most entries of a page.
 pub const AUDIT_PAGE_MAX: u32 = 100;
