@@ -30,7 +30,8 @@ function Entry({ entry: { at_ms, staff, key: apiKey, role, operation, target, us
       }
       detail={
         <>
-          {staff && <bdi>{staff}</bdi>} {role && `(${role})`} · API key <bdi>{apiKey}</bdi> · {formatTime(at_ms)}
+          <bdi>{staff ?? `API key ${apiKey}`}</bdi> {role && `(${role}) `}
+          {staff && `· API key ${apiKey} `}· {formatTime(at_ms)}
         </>
       }
     >

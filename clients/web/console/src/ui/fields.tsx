@@ -44,7 +44,7 @@ export const secondsOf = (form: FormData, name: string): number | undefined => N
 
 const REASON_BYTES_MAX = 512;
 
-export function ReasonField({ hint = 'Optional. It is recorded with your name.' }: { hint?: string }) {
+export function ReasonField({ hint = 'Optional. It goes to the app’s events, if those are on.' }: { hint?: string }) {
   const validate = (input: HTMLInputElement): void =>
     input.setCustomValidity(new Blob([input.value]).size > REASON_BYTES_MAX ? `Shorten the reason to ${REASON_BYTES_MAX} bytes.` : '');
   return (
