@@ -18,12 +18,15 @@ pub fn open(settings: &FileSettings) -> Result<Option<Store>, Failure> {
     store.map(Some).map_err(failure)
 }
 
-/// Gives a node its store, whose test writes objects.
-pub(crate) fn attach(node: &CoreNode, store: Store, settings: &FileSettings) {
+/// Gives a node its store, whose test writes objects. Returns the origin of its URLs, which is empty without a store.
+pub(crate) fn attach(node: &CoreNode, store: Option<Store>, settings: &FileSettings) -> String {
+    let Some(store) = store else { return String::new() };
     if !settings.read_only {
         store.start_detection();
     }
+    let origin = store.origin();
     node.host_files(Arc::new(store));
+    origin
 }
 
 /// Converts an error of the object store into a command failure.

@@ -174,13 +174,7 @@ async fn run_core(
     let node = start_core(takeover, &file, &config, &ports, starting).await;
     let node = node.map_err(annotate)?;
     node.host_hooks(hook_client(&webhook_transport));
-    let store_origin = store
-        .as_ref()
-        .map(throng_files::Store::origin)
-        .unwrap_or_default();
-    if let Some(store) = store {
-        files::attach(&node, store, &file.settings.files);
-    }
+    let store_origin = files::attach(&node, store, &file.settings.files);
     search::attach(&node, &file, &sources)?;
     let push = push::EngineHandle::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
