@@ -62,7 +62,7 @@ const options = {
   logLevel: 'warning',
   plugins: [manglePrivate, trimMarkdownIt],
   // The sources are written for React, and run on Preact, which is a sixth of its size.
-  alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './page/src/no-entities.ts' },
+  alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './kit/no-entities.ts' },
 };
 
 /** Gzipped, Terser's output is 3% smaller than esbuild's. */
@@ -113,7 +113,7 @@ function licences(inputs) {
 /** The content of each file, by its name. */
 export async function pageFiles() {
   const bundle = (entry) => build({ ...options, entryPoints: [entry] });
-  const [app, worker, styles] = await Promise.all(['page/src/main.tsx', 'src/worker.ts', 'page/src/styles/app.css'].map(bundle));
+  const [app, worker, styles] = await Promise.all(['page/src/main.tsx', 'src/worker.ts', 'kit/styles/app.css'].map(bundle));
   // A classic script, because not all browsers run a service worker that is a module.
   const serviceWorker = await build({ ...options, format: 'iife', entryPoints: ['page/src/push/service-worker.ts'] });
   return {

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { type Emoji, searchEmoji, withEmoji } from '../page/src/content/emoji.ts';
-import { parse, plainOf } from '../page/src/content/markdown.ts';
-import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
-import { asTyped, loadSimplified, matchesIn, patternsOf, searchedTexts } from '../page/src/content/terms.ts';
-import { cleanVideo } from '../page/src/content/video.ts';
-import { fileSizeOf } from '../page/src/format.ts';
+import { type Emoji, searchEmoji, withEmoji } from '../kit/content/emoji.ts';
+import { parse, plainOf } from '../kit/content/markdown.ts';
+import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../kit/content/mentions.ts';
+import { asTyped, loadSimplified, matchesIn, patternsOf, searchedTexts } from '../kit/content/terms.ts';
+import { cleanVideo } from '../kit/content/video.ts';
+import { fileSizeOf } from '../kit/format.ts';
 
 /** The tokens as text, with elements in braces. */
 function outline(source: string): string | undefined {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'puppeteer-core';
-import { quietHoursReader } from '../page/src/notifications/quiet.ts';
+import { quietHoursReader } from '../kit/notifications/quiet.ts';
 import type { QuietHours } from '../src/notifications/index.ts';
 import { DESKTOP, Group, PHONE, User, unique } from './app.ts';
 import { launch, type Told } from './browser.ts';

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { withoutLocation } from '../page/src/content/metadata.ts';
+import { withoutLocation } from '../kit/content/metadata.ts';
 import { codeNumber } from '../src/errors.ts';
 import { type Client, memoryStore, text } from '../src/index.ts';
 import { connect, edge, message, until } from './edge.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
-import { withQuietHours } from '../page/src/notifications/quiet.ts';
+import { withQuietHours } from '../kit/notifications/quiet.ts';
 import { defaultDevice } from '../src/device.ts';
 import { ChannelList, type Client, type Options, type Preferences } from '../src/index.ts';
 import { IDLE_AFTER_MS } from '../src/notifications/activity.ts';

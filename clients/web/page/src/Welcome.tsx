@@ -1,18 +1,18 @@
 // The screens that greet a user: sign-in, and the pane that shows while no channel is open.
 import { AppWindow, Compass, Plus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef } from 'react';
-import { INVALID_INVITATION } from './errors.ts';
-import { checkName, isSameName } from './format.ts';
-import { acceptedCode, InvitationHeading } from './people/Invitations.tsx';
-import { Name } from './people/Name.tsx';
-import { BrowseGroups, CreateGroup } from './sidebar/GroupDialogs.tsx';
+import { INVALID_INVITATION } from '../../kit/errors.ts';
+import { checkName, isSameName } from '../../kit/format.ts';
+import { acceptedCode, InvitationHeading } from '../../kit/people/Invitations.tsx';
+import { Name } from '../../kit/people/Name.tsx';
+import { BrowseGroups, CreateGroup } from '../../kit/sidebar/GroupDialogs.tsx';
+import { useStore } from '../../kit/state/store.ts';
+import { Field, useSubmit } from '../../kit/ui/Form.tsx';
+import { openOverlay } from '../../kit/ui/Overlay.tsx';
+import { useLoad } from '../../kit/ui/useLoad.ts';
 import { AppError, enter, isDemo, previewInvitation } from './site.ts';
 import { navigate, route, urlOf } from './state/route.ts';
 import { recentUsers, signIn, wasSignedOut } from './state/session.ts';
-import { useStore } from './state/store.ts';
-import { Field, useSubmit } from './ui/Form.tsx';
-import { openOverlay } from './ui/Overlay.tsx';
-import { useLoad } from './ui/useLoad.ts';
 
 export function SignIn(): ReactElement {
   const form = useRef<HTMLFormElement>(null);

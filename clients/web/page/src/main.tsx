@@ -1,13 +1,13 @@
 // The entry point of the web app. README.md in this directory is a map of the code.
 import type { ReactElement } from 'react';
 import { createRoot } from 'react-dom/client';
+import { useStore } from '../../kit/state/store.ts';
+import { ErrorBoundary } from '../../kit/ui/ErrorBoundary.tsx';
+import { Workspace } from '../../kit/Workspace.tsx';
 import { dropOwnerlessPush } from './push/registration.ts';
 import { signedIn } from './state/session.ts';
-import { useStore } from './state/store.ts';
 import { useTheme } from './state/theme.ts';
-import { ErrorBoundary } from './ui/ErrorBoundary.tsx';
 import { SignIn } from './Welcome.tsx';
-import { Workspace } from './Workspace.tsx';
 
 function App(): ReactElement {
   const user = useStore(signedIn);

@@ -1,13 +1,13 @@
 // The settings of this browser, which apply at once: its permission for notifications, and the switch for push.
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useId, useState } from 'react';
-import { describe } from '../errors.ts';
+import { describe } from '../../../kit/errors.ts';
+import { useStore } from '../../../kit/state/store.ts';
+import { type LoadState, useLoad } from '../../../kit/ui/useLoad.ts';
 import { isPushOn, NO_SERVER_KEY, turnPushOff, turnPushOn } from '../push/registration.ts';
 import { isPushSupported } from '../push/subscription.ts';
 import { AppError, webPushKey } from '../site.ts';
 import { pushOwner } from '../state/pushOwner.ts';
-import { useStore } from '../state/store.ts';
-import { type LoadState, useLoad } from '../ui/useLoad.ts';
 
 interface PermissionProps {
   /** `undefined` in a browser without notifications. */

@@ -1,10 +1,10 @@
 // Registers this browser as a device, with a push address while its user has turned push on.
 import type { Client } from '@throng/client';
-import { describe } from '../errors.ts';
+import { describe } from '../../../kit/errors.ts';
+import { showWarning } from '../../../kit/ui/Toasts.tsx';
 import { AppError, key, webPushKey } from '../site.ts';
 import { pushOwner } from '../state/pushOwner.ts';
 import { signedIn } from '../state/session.ts';
-import { showWarning } from '../ui/Toasts.tsx';
 import { currentSubscription, isPushSupported, subscribe, unsubscribe } from './subscription.ts';
 
 export const NO_SERVER_KEY = 'The server sends no pushes. Start it with “throng up --web-push”.';

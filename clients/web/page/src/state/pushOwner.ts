@@ -1,5 +1,5 @@
 // The user who gets this browser's push notifications. A browser has one subscription, while each window has its own user.
-import { hasShapeOf, persisted, type Store } from './store.ts';
+import { hasShapeOf, persisted, type Store } from '../../../kit/state/store.ts';
 
 interface PushOwner {
   /** The key of the link, which identifies the cluster. */

@@ -2,10 +2,10 @@
 // A channel may be followed by `/thread/epoch-seq`, and by `/epoch-seq` for a message.
 // An invitation is `#KEY/group/invitation=code`; in a channel's name, `=` is escaped. Browsers send no fragment to a server, so no log has the code.
 import type { Entry, Position, UserThread } from '@throng/client';
-import { isName } from '../format.ts';
+import { isName } from '../../../kit/format.ts';
+import { Store } from '../../../kit/state/store.ts';
 import { type ConversationId, key } from '../site.ts';
 import { pathOf, type Route } from './path.ts';
-import { Store } from './store.ts';
 
 export type ThreadId = Pick<UserThread, 'group' | 'channel' | 'root'>;
 

@@ -1,9 +1,9 @@
 // The signed-in user, and the tables that belong to that user. Each window has its own user.
 import { useSyncExternalStore } from 'react';
+import { erasePictures } from '../../../kit/state/pictureCache.ts';
+import { hasShapeOf, persisted, type Store, stringsOf } from '../../../kit/state/store.ts';
 import { type ConversationId, key } from '../site.ts';
-import { erasePictures } from './pictureCache.ts';
 import { openedFromPush } from './pushOwner.ts';
-import { hasShapeOf, persisted, type Store, stringsOf } from './store.ts';
 
 /** Separates the data of clusters that have run on the same port. */
 const SYSTEM = `throng ${key.slice(0, 8)}`;

@@ -1,0 +1,269 @@
+// One message in the log, stored or pending.
+
+import { type Attachment, type Entry, isDirect, type Outgoing, type Position, type ShownReaction, text } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { Check, CheckCheck, Clock, CornerUpRight, Ellipsis, MessagesSquare, SmilePlus } from 'lucide-react';
+import { type MouseEvent, memo, type ReactElement } from 'react';
+import type { ConversationId } from '../../page/src/site.ts';
+import { routeTo, routeToThread } from '../../page/src/state/route.ts';
+import { signedIn } from '../../page/src/state/session.ts';
+import { restoreText } from '../composer/drafts.ts';
+import { reattach } from '../composer/uploads.ts';
+import { pickEmoji } from '../content/EmojiPicker.tsx';
+import { isMarkdown, isText, QuotedMessage, Sender } from '../content/Excerpt.tsx';
+import { Files } from '../content/Files.tsx';
+import { Picture } from '../content/Picture.tsx';
+import { isPicture } from '../content/pictures.ts';
+import { RichText } from '../content/RichText.tsx';
+import { errorTextFor, rejectionOf, SEND_ERROR_TEXTS } from '../errors.ts';
+import { briefTimeOf, fullTimeOf, repliesOf, timeOf } from '../format.ts';
+import { Avatar, Name } from '../people/Name.tsx';
+import { openPerson } from '../people/PersonCard.tsx';
+import { useUserThread } from '../state/chat.ts';
+import { IconButton } from '../ui/IconButton.tsx';
+import { Link } from '../ui/Link.tsx';
+import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { showError } from '../ui/Toasts.tsx';
+import { allActions, type MessageScope, mainActions } from './actions.ts';
+import { Delay } from './Delay.tsx';
+import { explainReaction, Reactions } from './Reactions.tsx';
+import { WhileShown } from './WhileShown.tsx';
+
+/** The extension key with which earlier versions of this app marked an edit. */
+const EDITED = 'changed';
+
+interface Props {
+  entry: Entry;
+  reactions: readonly ShownReaction[];
+  /** The quoted message, if it is loaded. */
+  original: Entry | undefined;
+  /** Whether it continues the previous message of its sender, and so has no byline. */
+  isContinued: boolean;
+  /** For a deleted message: whether it also stands for deleted ones before it. */
+  isRun: boolean;
+  /** Whether the address names it. */
+  isTarget: boolean;
+  /** For the user's own message in a direct chat. */
+  tick?: 'Sent' | 'Read' | undefined;
+  scope: MessageScope;
+}
+
+export const Message = memo(function Message({ entry, reactions, original, isContinued, isRun, isTarget, tick, scope }: Props): ReactElement {
+  const { user } = useClient();
+  const { quote, mentions, time, annotations } = entry;
+  const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
+  const { root } = scope.conversation;
+  // The cluster adds a root's author to the mentions of every reply, which would highlight the whole thread.
+  const isMentioned = mentions.users.includes(user) && (!root || entry.text.includes(`@${user}`));
+  const classes = { message: true, continued: isContinued && !isGone, target: isTarget, highlighted: mentions.all || isMentioned };
+  // A root is in the log and in its panel at once.
+  const contentId = `content-${entry.seq}${root ? '-thread' : ''}`;
+  const quoted = { group: scope.conversation.group, channel: quote?.channel ?? scope.conversation.channel };
+  const Tick = tick === 'Read' ? CheckCheck : Check;
+  const clock = (
+    <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
+      {/* A thread has no lines between its days. */}
+      {root ? briefTimeOf(time) : timeOf(time)}
+    </time>
+  );
+  const openSender = (event: MouseEvent): void => openPerson(anchorOf(event), entry.sender, scope);
+  return (
+    <article
+      className={Object.entries(classes)
+        .flatMap(([name, isSet]) => (isSet ? name : []))
+        .join(' ')}
+      data-seq={entry.seq}
+      tabIndex={-1}
+      aria-label={`${isGone ? 'Deleted' : entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
+      aria-describedby={contentId}
+    >
+      {quote && !isGone && (quote.channel || quote.seq !== root?.seq) && (
+        <Link className="quote" to={root && original ? routeTo(quoted, original) : { ...quoted, message: quote }}>
+          <CornerUpRight size={14} />
+          <QuotedMessage entry={original} />
+        </Link>
+      )}
+      <div className="gutter">
+        {isGone ? null : isContinued ? clock : isApp ? <img className="avatar" src="/icon.svg" alt="" /> : <Avatar user={entry.sender} />}
+      </div>
+      {!isContinued && !isGone && (
+        <header className="byline">
+          <button type="button" tabIndex={-1} disabled={isApp} onClick={openSender}>
+            <Sender entry={entry} />
+          </button>
+          {clock}
+          {entry.targets.length > 0 && <small className="label">Only visible to some members</small>}
+          {entry.annotations?.pinnedMs && <small className="label">Pinned</small>}
+        </header>
+      )}
+      <div className="content" id={contentId}>
+        {isGone ? (
+          <em className="gone">{isRun ? 'Several messages were deleted.' : 'This message was deleted.'}</em>
+        ) : (
+          <Content {...entry} attachments={entry.annotations?.attachments} scope={scope} />
+        )}
+        {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
+        {tick && !isGone && (
+          <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
+            <Tick size={14} />
+          </span>
+        )}
+      </div>
+      {reactions.length > 0 && <Reactions entry={entry} counted={reactions} scope={scope} />}
+      {scope.hasThreads && !root && (annotations?.replies || annotations?.threadRoot) && <ThreadLink entry={entry} conversation={scope.conversation} />}
+      {!isGone && <Toolbar entry={entry} scope={scope} />}
+    </article>
+  );
+});
+
+/** Leads from a root to its replies, or from a reply that is also in the channel to its thread. */
+function ThreadLink({ entry, conversation }: { entry: Entry; conversation: ConversationId }): ReactElement {
+  const replies = repliesOf(entry);
+  const id = { ...conversation, root: entry.position };
+  const thread = useUserThread(id);
+  return (
+    <Link className="thread-link link" to={replies ? routeToThread(thread ?? id) : routeTo(conversation, entry)}>
+      <MessagesSquare size={14} />
+      {replies ?? 'View thread'}
+      {thread?.firstUnread && <b className="pill">{thread.unread} unread</b>}
+    </Link>
+  );
+}
+
+type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & {
+  mentions: { users: string[]; all: boolean };
+  scope: MessageScope;
+  position?: Position;
+  attachments: Attachment[] | undefined;
+};
+
+function Content(props: ContentProps): ReactElement {
+  const { body, text, contentType, mentions, scope, position, attachments } = props;
+  const open = (view: ReactElement): void =>
+    openOverlay(
+      position ? (
+        <WhileShown conversation={scope.conversation} seq={position.seq}>
+          {view}
+        </WhileShown>
+      ) : (
+        view
+      ),
+    );
+  if (attachments) {
+    return (
+      <Files attachments={attachments} source={position && { ...scope.conversation, position }} onOpen={open}>
+        {body.length > 0 && <Content {...props} attachments={undefined} />}
+      </Files>
+    );
+  }
+  if (isPicture(contentType)) return <Picture body={body} onOpen={open} />;
+  if (!isText(contentType)) return <em className="gone">This app cannot show messages of the type {contentType}.</em>;
+  return <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(anchorOf(event), user, scope)} />;
+}
+
+function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
+  const client = useClient();
+  const react = (emoji: string): void => {
+    client.addReaction(scope.conversation.group, scope.conversation.channel, entry.position, emoji).catch((error) => explainReaction(error, scope));
+    // The toolbar is hidden by now, so the picker cannot return the focus to it.
+    if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
+  };
+  const canReact = scope.canWrite && scope.permissions.some((name) => name === 'react' || name === 'expand') && scope.allowedReactions?.length !== 0;
+  const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
+  return (
+    <div className="tools-track">
+      <div className="tools">
+        {canReact && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react, scope.allowedReactions)} />}
+        {mainActions(client, entry, scope).map(
+          (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
+        )}
+        <IconButton icon={Ellipsis} label="More" aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
+      </div>
+    </div>
+  );
+}
+
+interface PendingProps {
+  message: Outgoing;
+  isContinued: boolean;
+  /** Whether it is the first that has not been refused. */
+  isNext: boolean;
+  scope: MessageScope;
+}
+
+function reasonOf({ group, code, refused = '', attachments }: Outgoing): string {
+  if (attachments && code === 'target_unknown') return 'Its files have expired, or it replies to a message that is gone.';
+  if (code === 'rejected') return rejectionOf(refused);
+  return code === 'forbidden' && isDirect(group) ? 'You were blocked.' : (SEND_ERROR_TEXTS[code ?? ''] ?? errorTextFor(code));
+}
+
+/** A message that the cluster has not stored yet, or has refused. */
+export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
+  const { outbox } = useClient();
+  const { key, body, contentType, refused, code, quote, attachments } = message;
+  // A reply that also goes to the channel waits in both places, but its text belongs to the thread.
+  const origin = { ...scope.conversation, root: message.thread };
+  const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
+  const restore = (): void => {
+    restoreText(origin, text(body), quote);
+    reattach(origin, attachments ?? []);
+  };
+  const edit = (): void => {
+    restore();
+    void outbox.discard(key);
+    scope.focusComposer();
+  };
+  const cancel = async (): Promise<void> => {
+    scope.focusComposer();
+    if ((await outbox.cancel(key)) && isText(contentType)) restore();
+  };
+  return (
+    <article
+      className={`message waiting${isContinued ? ' continued' : ''}${refused ? ' refused' : ''}`}
+      tabIndex={-1}
+      aria-label={refused ? 'Not sent' : 'Sending'}
+    >
+      <div className="gutter">{!isContinued && <Avatar user={signedIn.get()} />}</div>
+      {!isContinued && (
+        <header className="byline">
+          <Name user={signedIn.get()} />
+        </header>
+      )}
+      <div className="content">
+        <Content
+          body={body}
+          text={isText(contentType) ? text(body) : ''}
+          contentType={contentType}
+          mentions={mentions}
+          attachments={attachments}
+          scope={scope}
+        />
+      </div>
+      {!refused && (
+        <small className="unsent">
+          <Clock size={12} /> Sending…
+        </small>
+      )}
+      {!refused && <Delay conversation={scope.conversation} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
+      {refused && (
+        <div className="refusal" role="alert">
+          Not sent. {reasonOf(message)}
+          {code !== 'message_too_large' && (
+            <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
+              Retry
+            </button>
+          )}
+          {isText(contentType) && (
+            <button type="button" className="link" onClick={edit}>
+              Edit
+            </button>
+          )}
+          <button type="button" className="link" onClick={() => outbox.discard(key)}>
+            Delete
+          </button>
+        </div>
+      )}
+    </article>
+  );
+}
