@@ -3,13 +3,15 @@ import type { Client, Mention } from '@throng/client';
 import { useChannelList, useClient, useIsListPartial } from '@throng/client/react';
 import { ArrowLeft, AtSign } from 'lucide-react';
 import { type ReactElement, useCallback, useState } from 'react';
-import type { ConversationId } from '../page/src/site.ts';
-import { goHome } from '../page/src/state/route.ts';
-import { keyOf } from '../page/src/state/session.ts';
 import { Excerpt } from './content/Excerpt.tsx';
 import { labelOf } from './format.ts';
+import { useKit } from './kit.ts';
+import type { ConversationId } from './options.ts';
+import { nameOf } from './people/person.ts';
 import { useMessages } from './state/messages.ts';
+import { keyOf } from './state/session.ts';
 import { countsOf, readOf } from './state/unread.ts';
+import { Main } from './ui/Box.tsx';
 import { IconButton } from './ui/IconButton.tsx';
 import { useLoad } from './ui/useLoad.ts';
 
@@ -40,6 +42,7 @@ async function find(client: Client, groups: string[], limit: number): Promise<Me
 }
 
 export function Mentions(): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const rows = useChannelList();
   const isPartial = useIsListPartial();
@@ -53,32 +56,32 @@ export function Mentions(): ReactElement {
   const { data, error: readError } = useMessages(results?.newest);
   const mentioned = data?.flatMap(({ conversation, entry }) => (entry?.hole === 'none' ? { conversation, entry } : [])).sort((a, b) => b.entry.at - a.entry.at);
   return (
-    <main className="mentions-view">
+    <Main className="mentions-view">
       <header className="bar">
-        <IconButton icon={ArrowLeft} label="Back" className="back" onClick={goHome} />
+        <IconButton icon={ArrowLeft} label={kit.t('Back')} className="back" onClick={kit.goHome} />
         <AtSign size={18} />
-        <h1>Mentions</h1>
+        <h1>{kit.t('Mentions')}</h1>
       </header>
       <div className="results">
         {mentioned?.map(({ conversation, entry }) => {
           const row = client.list.get(conversation.group, conversation.channel);
-          const isUnread = row && countsOf(row).mentions > 0 && entry.seq > readOf(row);
+          const isUnread = row && countsOf(kit, row).mentions > 0 && entry.seq > readOf(kit, row);
           return (
             <div key={`${keyOf(conversation)}\n${entry.seq}`} className="mentioned">
-              <Excerpt conversation={conversation} entry={entry} channelLabel={row && labelOf(row)} />
-              {isUnread && <span className="dot" role="img" aria-label="unread" />}
+              <Excerpt conversation={conversation} entry={entry} channelLabel={row && labelOf(row, nameOf(kit, row.peer))} />
+              {isUnread && <span className="dot" role="img" aria-label={kit.t('unread')} />}
             </div>
           );
         })}
         {results?.hasMore && limit < MENTIONS_MAX && (
           <button type="button" className="button" onClick={() => setLimit(limit + PAGE_SIZE)}>
-            Show more
+            {kit.t('Show more')}
           </button>
         )}
         <p className="empty" role="status">
-          {findError ?? readError ?? (mentioned ? mentioned.length === 0 && 'Nobody has mentioned you yet.' : 'Loading…')}
+          {findError ?? readError ?? (mentioned ? mentioned.length === 0 && kit.t('Nobody has mentioned you yet.') : kit.t('Loading…'))}
         </p>
       </div>
-    </main>
+    </Main>
   );
 }

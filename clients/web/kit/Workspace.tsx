@@ -1,121 +1,121 @@
-// The signed-in app: it owns the client, and lays out the sidebar and the current view.
-import { Client, indexedStore } from '@throng/client';
-import { ThrongProvider, useClient, useConnectionState, useNewClient, useRateLimits } from '@throng/client/react';
-import { type ReactElement, type ReactNode, useEffect } from 'react';
-import { deviceName, useDevice } from '../page/src/notifications/device.ts';
-import { usePush } from '../page/src/push/usePush.ts';
-import { addresses, token } from '../page/src/site.ts';
-import { route } from '../page/src/state/route.ts';
-import { signedIn, storeName } from '../page/src/state/session.ts';
-import { Home } from '../page/src/Welcome.tsx';
-import { syncDrafts } from './composer/drafts.ts';
-import { resumeSending } from './composer/sending.ts';
-import { Conversation } from './conversation/Conversation.tsx';
-import { delaysSends } from './conversation/Delay.tsx';
-import { endOf, rateLimitTextOf } from './errors.ts';
+// The exported components. Each is a box that fills its parent.
+import type { Position } from '@throng/client';
+import { Compass, MessageCircle, Plus } from 'lucide-react';
+import { type ReactElement, type ReactNode, useMemo } from 'react';
+import { useAccess } from './conversation/access.ts';
+import { ConversationPane, useScope } from './conversation/Conversation.tsx';
+import { ThreadPanel } from './conversation/ThreadPanel.tsx';
+import { useKit } from './kit.ts';
 import { Mentions } from './Mentions.tsx';
-import { useBadgeTitle, useDesktopNotifications, useReplyNotifications } from './notifications/alerts.ts';
-import { useLocalMutes } from './notifications/mutes.ts';
-import { useBlockSync } from './people/direct.ts';
+import type { Action } from './options.ts';
 import { InvitationView } from './people/Invitations.tsx';
-import { ensureProfile } from './people/person.ts';
+import { Name } from './people/Name.tsx';
+import { BrowseGroups, CreateGroup, StartDirectChat } from './sidebar/GroupDialogs.tsx';
 import { Sidebar } from './sidebar/Sidebar.tsx';
-import { startPictureRevalidation } from './state/pictureCache.ts';
-import { isStorageFull, useStore } from './state/store.ts';
+import { keyOf } from './state/session.ts';
+import { useStore } from './state/store.ts';
 import { Threads } from './Threads.tsx';
-import { Overlay } from './ui/Overlay.tsx';
-import { showWarning, Toasts } from './ui/Toasts.tsx';
+import { Box, type BoxProps, Main } from './ui/Box.tsx';
 
-function createClient(user: string): Client {
-  const client = new Client({
-    addresses,
-    device: deviceName(),
-    token: () => token(user),
-    store: indexedStore(storeName(), () => isStorageFull.set(true)),
-    storeName: storeName(),
-    worker: new Worker('/worker.js', { type: 'module' }),
-  });
-  client.on('dropped', ({ message }) => showWarning(`An unsent message to “${message.channel}” was invalid, and has been discarded.`));
-  return client;
-}
+type ChannelProps = { group: string; channel: string };
 
-export function Workspace({ user }: { user: string }): ReactNode {
-  const client = useNewClient(() => createClient(user), user);
-  const view = useStore(route);
-  if (!client) return null;
+/** The whole chat: the channel list beside the open view. Up to 700 pixels of width it shows one of them at a time. */
+export function Workspace(props: BoxProps): ReactElement {
   return (
-    <ThrongProvider client={client}>
-      <div className={view === 'home' ? 'app at-home' : 'app'}>
-        <Sidebar />
-        {view === 'home' && <Home user={user} />}
-        {view === 'mentions' && <Mentions />}
-        {view === 'threads' && <Threads />}
-        {typeof view === 'object' && 'code' in view && <InvitationView key={view.code} invitation={view} />}
-        {typeof view === 'object' && 'channel' in view && (
-          <Conversation key={view.group} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />
-        )}
-      </div>
-      <Background />
-      <ConnectionStatus />
-      <Toasts />
-      <Overlay />
-    </ThrongProvider>
+    <Box {...props}>
+      <Panes />
+    </Box>
   );
 }
 
-/** The work that continues in every view. It is a component of its own, so that its updates render nothing else. */
-function Background(): null {
-  const client = useClient();
-  const isFull = useStore(isStorageFull);
-  useBadgeTitle();
-  useDesktopNotifications();
-  useReplyNotifications();
-  useLocalMutes();
-  useDevice();
-  usePush();
-  useBlockSync();
-  useEffect(() => syncDrafts(client), [client]);
-  useEffect(() => startPictureRevalidation(client, storeName()), [client]);
-  useEffect(() => void ensureProfile(client, signedIn.get()), [client]);
-  useEffect(() => void resumeSending(client), [client]);
-  useEffect(() => {
-    if (isFull) showWarning('This browser cannot save data. Drafts and unsent messages are lost if you close the page.');
-  }, [isFull]);
-  return null;
+/** The user's channels and direct chats. Choosing one changes the provider's route. */
+export function ChannelList(props: BoxProps): ReactElement {
+  return (
+    <Box {...props}>
+      <div className="app single">
+        <Sidebar />
+      </div>
+    </Box>
+  );
 }
 
-function ConnectionStatus(): ReactElement {
-  const state = useConnectionState();
-  // A pending message and a search explain their own waits.
-  const limit = useRateLimits().find((rateLimit) => !delaysSends(rateLimit) && rateLimit.kind !== 'search');
-  useEffect(() => {
-    Object.assign(document.body.dataset, { state: state.is, by: state.is === 'open' ? state.by : '' });
-    if (state.why) console.info(`throng: ${state.why}`);
-  }, [state]);
+/** A channel with its composer, threads and panels. Without `group` and `channel` it shows the view of the provider's route. */
+export function Conversation({ group, channel, ...props }: BoxProps & (ChannelProps | { group?: undefined; channel?: undefined })): ReactElement {
   return (
-    <div className="connection" role="status">
-      {state.is === 'closed' && state.code !== 'closed' && (
-        <p>
-          {state.code === 'suspended' ? `Your account is suspended${endOf(state.why)}.` : 'You are disconnected.'}
-          <button type="button" className="link" onClick={() => location.reload()}>
-            Reload
-          </button>
-        </p>
-      )}
-      {state.is !== 'closed' && state.why && (
-        <p>
-          <span className="spinner" />
-          {state.is === 'connecting' && state.code === 'rate_limited'
-            ? 'You are connected in too many windows or on too many devices. Close one to continue here.'
-            : 'Reconnecting… Messages are sent when the connection is back.'}
-        </p>
-      )}
-      {state.is === 'open' && !state.why && limit && (
-        <p>
-          <span className="spinner" />
-          {rateLimitTextOf(limit)} Waiting…
-        </p>
-      )}
+    <Box {...props}>
+      <div className="app single">{group === undefined ? <OpenView /> : <ChannelView group={group} channel={channel} />}</div>
+    </Box>
+  );
+}
+
+type ThreadProps = ChannelProps & { root: Position; onClose?: (() => void) | undefined };
+
+/** The replies to the message at `root`, with a composer. With `onClose` it has a close button. */
+export function Thread({ group, channel, root, onClose, ...props }: BoxProps & ThreadProps): ReactElement {
+  return (
+    <Box {...props}>
+      <div className="app single">
+        <ThreadView key={keyOf({ group, channel, root })} group={group} channel={channel} root={root} onClose={onClose} />
+      </div>
+    </Box>
+  );
+}
+
+function Panes(): ReactElement {
+  return (
+    <div className={useStore(useKit().route) === 'home' ? 'app split at-home' : 'app split'}>
+      <Sidebar />
+      <OpenView />
     </div>
+  );
+}
+
+function OpenView(): ReactNode {
+  const view = useStore(useKit().route);
+  if (typeof view === 'string') return { home: <Home />, mentions: <Mentions />, threads: <Threads /> }[view];
+  return 'code' in view ? <InvitationView key={view.code} invitation={view} /> : <ChannelView group={view.group} channel={view.channel} />;
+}
+
+/** The route selects a thread or a message only while it names this channel. */
+function ChannelView(id: ChannelProps): ReactElement {
+  const view = useStore(useKit().route);
+  const own = typeof view === 'object' && 'channel' in view && keyOf(view) === keyOf(id) ? view : undefined;
+  return <ConversationPane key={id.group} {...id} thread={own?.thread} message={own?.message} />;
+}
+
+const keepFocus = (): void => {};
+
+function ThreadView({ group, channel, root, onClose }: ThreadProps): ReactElement {
+  const conversation = useMemo(() => ({ group, channel }), [group, channel]);
+  const access = useAccess(conversation);
+  return <ThreadPanel scope={useScope(conversation, access, keepFocus)} access={access} root={root} linked={undefined} onClose={onClose} />;
+}
+
+function Home(): ReactElement {
+  const kit = useKit();
+  const cards: ((Action & { hint: string }) | undefined)[] = [
+    kit.options.startAction,
+    kit.backend.openGroups
+      ? { label: kit.t('Browse groups'), hint: kit.t('Join any open group.'), icon: Compass, run: () => kit.openOverlay(<BrowseGroups />) }
+      : { label: kit.t('New direct message'), hint: kit.t('Write to one person.'), icon: MessageCircle, run: () => kit.openOverlay(<StartDirectChat />) },
+    { label: kit.t('Create a group'), hint: kit.t('You will be its moderator.'), icon: Plus, run: () => kit.openOverlay(<CreateGroup />) },
+  ];
+  return (
+    <Main className="home">
+      <h1>{kit.rich('Welcome, {name}', { name: <Name user={kit.user} /> })}</h1>
+      <p>{kit.t('Pick a channel, or start with one of these.')}</p>
+      <div className="cards">
+        {cards.map(
+          (card) =>
+            card && (
+              <button key={card.label} type="button" onClick={card.run}>
+                {card.icon && <card.icon />}
+                <strong>{card.label}</strong>
+                {card.hint}
+              </button>
+            ),
+        )}
+      </div>
+    </Main>
   );
 }

@@ -1,33 +1,48 @@
-// Formats times and counts in the user's locale, and formats and validates names.
+// Formats times and counts in the provider's locale, and formats and validates names.
 import type { Entry, Listed } from '@throng/client';
-import { AppError } from '../page/src/site.ts';
+import { AppError } from './errors.ts';
+import type { Kit } from './kit.ts';
+import { perClient } from './state/session.ts';
 
-const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
-const shortDate = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
-const shortDateWithYear = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });
-const longDate = new Intl.DateTimeFormat(undefined, { dateStyle: 'full' });
-const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+const STYLES = {
+  clock: { timeStyle: 'short' },
+  shortDate: { month: 'short', day: 'numeric' },
+  shortDateWithYear: { dateStyle: 'medium' },
+  longDate: { dateStyle: 'full' },
+  dateAndTime: { dateStyle: 'medium', timeStyle: 'short' },
+} as const;
+
+/** By locale and style. Creating a formatter costs far more than using it. */
+const formatters = perClient(() => new Map<string, Intl.DateTimeFormat>());
+
+function format(kit: Kit, style: keyof typeof STYLES, time: Date): string {
+  const { locale } = kit.options;
+  const [cache, key] = [formatters(kit), `${locale} ${style}`];
+  const formatter = cache.get(key) ?? new Intl.DateTimeFormat(locale, STYLES[style]);
+  cache.set(key, formatter);
+  return formatter.format(time);
+}
 
 export const isSameDay = (a: Date, b: Date): boolean => a.getDate() === b.getDate() && a.getMonth() === b.getMonth() && a.getFullYear() === b.getFullYear();
 
-export const timeOf = (time: Date): string => clock.format(time);
+export const timeOf = (kit: Kit, time: Date): string => format(kit, 'clock', time);
 
-export const fullTimeOf = (time: Date): string => dateAndTime.format(time);
+export const fullTimeOf = (kit: Kit, time: Date): string => format(kit, 'dateAndTime', time);
 
 /** The time for today, and the date for other days, with the year unless it is this one. */
-export function briefTimeOf(time: Date): string {
+export function briefTimeOf(kit: Kit, time: Date): string {
   const now = new Date();
-  return (isSameDay(time, now) ? clock : time.getFullYear() === now.getFullYear() ? shortDate : shortDateWithYear).format(time);
+  return format(kit, isSameDay(time, now) ? 'clock' : time.getFullYear() === now.getFullYear() ? 'shortDate' : 'shortDateWithYear', time);
 }
 
 /** The end of a mute. */
-export const deadlineOf = (time: Date): string => (isSameDay(time, new Date()) ? timeOf(time) : fullTimeOf(time));
+export const deadlineOf = (kit: Kit, time: Date): string => (isSameDay(time, new Date()) ? timeOf(kit, time) : fullTimeOf(kit, time));
 
-export function dayOf(time: Date): string {
+export function dayOf(kit: Kit, time: Date): string {
   const day = new Date();
-  if (isSameDay(time, day)) return 'Today';
+  if (isSameDay(time, day)) return kit.t('Today');
   day.setDate(day.getDate() - 1);
-  return isSameDay(time, day) ? 'Yesterday' : longDate.format(time);
+  return isSameDay(time, day) ? kit.t('Yesterday') : format(kit, 'longDate', time);
 }
 
 /** Such as `0:07` or `5:59:30`. */
@@ -38,20 +53,18 @@ export function countdownOf(ms: number): string {
   return `${hours > 0 ? `${hours}:${padded(minutes)}` : minutes}:${padded(seconds % 60)}`;
 }
 
-export const plural = (count: number, noun: string, nouns = `${noun}s`): string => `${count.toLocaleString()} ${count === 1 ? noun : nouns}`;
-
 /** Such as `3 replies · last 14:02`; `undefined` for a message without replies. */
-export function repliesOf({ annotations }: Entry): string | undefined {
+export function repliesOf(kit: Kit, { annotations }: Entry): string | undefined {
   const replies = annotations?.replies;
-  return replies && `${plural(replies.count, 'reply', 'replies')} · last ${briefTimeOf(new Date(replies.lastMs))}`;
+  return replies && kit.t('{count} replies · last {time}', { count: replies.count, time: briefTimeOf(kit, new Date(replies.lastMs)) });
 }
 
-/** The name of a channel as plain text. */
-export const labelOf = (row: Listed): string => row.peer || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
+/** The name of a channel as plain text. That of a direct chat is `peerName`. */
+export const labelOf = (row: Listed, peerName: string): string => peerName || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
-export function fileSizeOf(bytes: number): string {
+export function fileSizeOf(bytes: number, locale?: string): string {
   const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));
-  return `${(bytes / 1_024 ** power).toLocaleString(undefined, { maximumFractionDigits: 1 })} ${['B', 'KB', 'MB', 'GB'][power]}`;
+  return `${(bytes / 1_024 ** power).toLocaleString(locale, { maximumFractionDigits: 1 })} ${['B', 'KB', 'MB', 'GB'][power]}`;
 }
 
 export const byteLength = (text: string): number => new TextEncoder().encode(text).length;
@@ -70,10 +83,10 @@ export const isSameName = (a: string, b: string): boolean => a.toLowerCase() ===
 const INVISIBLE = /(?!\u200c|\u200d|\ufe0f)[\p{Cc}\p{Default_Ignorable_Code_Point}]/u;
 
 /** Normalizes a name that the user has typed, or throws the reason why it is not valid. */
-export function checkName(input: string): string {
+export function checkName(kit: Kit, input: string): string {
   const name = input.normalize().replace(/\s+/g, ' ').trim();
-  if (!/[\p{L}\p{N}\p{S}]/u.test(name)) throw new AppError('Enter a name with at least one letter.');
-  if (INVISIBLE.test(name)) throw new AppError('This name contains invisible characters.');
-  if (byteLength(name) > NAME_BYTES_MAX) throw new AppError('This name is too long.');
+  if (!/[\p{L}\p{N}\p{S}]/u.test(name)) throw new AppError(kit.t('Enter a name with at least one letter.'));
+  if (INVISIBLE.test(name)) throw new AppError(kit.t('This name contains invisible characters.'));
+  if (byteLength(name) > NAME_BYTES_MAX) throw new AppError(kit.t('This name is too long.'));
   return name;
 }

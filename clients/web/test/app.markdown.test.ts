@@ -128,13 +128,13 @@ test('emoji are found by short code and keyword, and short codes in prose are re
   assert.equal(withEmoji(`好:smile: **:+1::heart:**${literal}`, all), `好😄 **👍❤️**${literal}`);
 });
 
-test('matches are found as the cluster finds them', async (t) => {
+test('matches are found as the cluster finds them', async () => {
   const vectors = JSON.parse(readFileSync('../../core/search/vectors.json', 'utf8'));
-  t.mock.method(globalThis, 'fetch', async (path: string) => new Response(readFileSync(`page/dist${path}`, 'utf8')));
+  const { pairs } = JSON.parse(readFileSync('page/dist/simplified.json', 'utf8'));
   for (const [text, terms] of vectors.terms.rows) assert.equal(patternsOf(`"${text}"`)[0]?.terms.join(' '), terms);
   for (const [contentType, body, texts] of vectors.bodies.rows) assert.deepEqual(searchedTexts(contentType, body), texts);
   for (const [query, text, expected] of vectors.queries.rows) {
-    await loadSimplified(query, t.signal);
+    await loadSimplified(query, async () => pairs);
     const found = matchesIn(text, patternsOf(query)).map(({ start, end }) => text.slice(start, end));
     assert.equal(found.join('|'), expected, query);
   }
@@ -146,7 +146,10 @@ test('the word that is being typed is a prefix, unless it is quoted or short', (
 });
 
 test('a file size has a unit that fits any number', () => {
-  assert.deepEqual([1, 1_024].map(fileSizeOf), ['1 B', '1 KB']);
+  assert.deepEqual(
+    [1, 1_024].map((bytes) => fileSizeOf(bytes)),
+    ['1 B', '1 KB'],
+  );
 });
 
 test('a video loses its location in place, or is flagged', async () => {

@@ -193,7 +193,7 @@ export async function serveBuiltServiceWorker(browser: Browser): Promise<void> {
 
 async function answer(request: HTTPRequest, told: Told): Promise<void> {
   const { pathname } = new URL(request.url());
-  const type = { '/app.js': 'text/javascript', '/app.css': 'text/css' }[pathname];
+  const type = { '/app.js': 'text/javascript', '/app.css': 'text/css', '/simplified.json': 'application/json' }[pathname];
   if (BUILT && type) return request.respond({ contentType: type, body: readFileSync(join(BUILT, pathname)) });
   const change = told[pathname];
   if (!change) return request.continue();

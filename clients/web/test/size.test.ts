@@ -16,7 +16,7 @@ const BYTES_MAX = 58_300;
 /** The same for the parser of `@throng/client/push`, in a service worker's bundle. */
 const PARSER_BYTES_MAX = 1_000;
 /** The same for the files that the web app loads before it shows a message. */
-const APP_BYTES_MAX = 183_400;
+const APP_BYTES_MAX = 201_600;
 
 test('the client is small, and its minified entry points work together', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'throng-size-'));

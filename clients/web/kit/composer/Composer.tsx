@@ -3,13 +3,14 @@ import { type Entry, isDirect } from '@throng/client';
 import { useChannelList, useClient } from '@throng/client/react';
 import { Check, SendHorizontal, Smile, X } from 'lucide-react';
 import { type ReactElement, type RefObject, useCallback, useEffect } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import { useEntry } from '../../page/src/state/session.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { QuotedMessage } from '../content/Excerpt.tsx';
 import type { Access } from '../conversation/access.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { useChannel } from '../state/chat.ts';
 import { usePageFocus } from '../state/focus.ts';
+import { useEntry } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { AttachButton, Attachments, dropHandlers } from './Attachments.tsx';
 import { type Draft, draftOf, drafts, endEdit, fetchDraft, NO_DRAFT, updateDraft } from './drafts.ts';
@@ -20,32 +21,32 @@ import { useSending } from './useSending.ts';
 interface Props {
   conversation: ConversationId;
   access: Access;
-  /** The channel's name, for the placeholder. */
-  label: string;
+  /** The channel's name, for the placeholder. A thread has none. */
+  label?: string;
   textareaRef: RefObject<HTMLTextAreaElement | null>;
   /** The messages above it, if they are not the channel's. */
   messages?: readonly Entry[];
   onSent: () => void;
 }
 
-export function Composer({ conversation, access, label, textareaRef, messages, onSent }: Props): ReactElement {
+export function Composer({ conversation, access, label = '', textareaRef, messages, onSent }: Props): ReactElement {
+  const kit = useKit();
   const { channel, error, messages: inChannel } = useChannel(conversation);
-  const client = useClient();
   const draft = useDraft(conversation);
   const { editing, replyTo } = draft;
   const text = (editing ? draft.edits[editing.seq] : draft.text) ?? '';
   const { submit, canSubmit, problem } = useSending(conversation, access, text, onSent);
   const focus = (): void => textareaRef.current?.focus();
   const cancel = (): void => {
-    if (editing) endEdit(conversation, editing.seq);
-    else updateDraft(conversation, { replyTo: undefined });
+    if (editing) endEdit(kit, conversation, editing.seq);
+    else updateDraft(kit, conversation, { replyTo: undefined });
     focus();
   };
 
   const target = editing ?? replyTo;
   const hint = useMentionHint(conversation.group, text, access.permissions.includes('mention_all'));
   return (
-    <div className="composer" {...dropHandlers(client, conversation)}>
+    <div className="composer" {...dropHandlers(kit, conversation)}>
       <p className="restriction" role="status">
         {/* The channel's error is shown in place of the log. */}
         {!error && (problem ?? hint)}
@@ -53,9 +54,9 @@ export function Composer({ conversation, access, label, textareaRef, messages, o
       <div className="box">
         {target && (
           <div className="about">
-            <strong>{editing ? 'Editing' : 'Replying to'}</strong>
+            <strong>{editing ? kit.t('Editing') : kit.t('Replying to')}</strong>
             <QuotedMessage entry={channel.timeline.get(target.seq)} />
-            <IconButton icon={X} label="Cancel" onClick={cancel} />
+            <IconButton icon={X} label={kit.t('Cancel')} onClick={cancel} />
           </div>
         )}
         <Attachments conversation={conversation} isEditing={Boolean(editing)} onAction={focus} />
@@ -72,13 +73,13 @@ export function Composer({ conversation, access, label, textareaRef, messages, o
         />
         <IconButton
           icon={Smile}
-          label="Emoji"
+          label={kit.t('Emoji')}
           disabled={Boolean(access.restriction)}
-          onClick={(event) => pickEmoji(event, (emoji) => insert(textareaRef.current, emoji))}
+          onClick={(event) => pickEmoji(kit, event, (emoji) => insert(textareaRef.current, emoji))}
         />
         <IconButton
           icon={editing ? Check : SendHorizontal}
-          label={editing ? 'Save' : 'Send'}
+          label={editing ? kit.t('Save') : kit.t('Send')}
           className="send"
           aria-disabled={!canSubmit}
           onClick={() => {
@@ -93,9 +94,9 @@ export function Composer({ conversation, access, label, textareaRef, messages, o
             type="checkbox"
             checked={draft.alsoInChannel ?? false}
             disabled={Boolean(access.restriction)}
-            onChange={(event) => updateDraft(conversation, { alsoInChannel: event.currentTarget.checked })}
+            onChange={(event) => updateDraft(kit, conversation, { alsoInChannel: event.currentTarget.checked })}
           />
-          Also send to the {isDirect(conversation.group) ? 'chat' : 'channel'}
+          {isDirect(conversation.group) ? kit.t('Also send to the chat') : kit.t('Also send to the channel')}
         </label>
       )}
     </div>
@@ -104,14 +105,15 @@ export function Composer({ conversation, access, label, textareaRef, messages, o
 
 /** The channel's draft, updated from the user's other devices when the channel is opened and when the window gets the focus. */
 function useDraft(conversation: ConversationId): Draft {
+  const kit = useKit();
   const client = useClient();
   useChannelList();
   // A row that arrives late, as after a new join, also causes a refresh: the draft may have been sent since it was read.
   const isRemote = client.list.get(conversation.group, conversation.channel)?.draft;
   const refresh = useCallback(() => {
-    if (isRemote || draftOf(conversation).text) void fetchDraft(client, conversation);
-  }, [client, conversation, isRemote]);
+    if (isRemote || draftOf(kit, conversation).text) void fetchDraft(kit, conversation);
+  }, [kit, conversation, isRemote]);
   useEffect(refresh, [refresh]);
   usePageFocus(refresh);
-  return useEntry(drafts, conversation) ?? NO_DRAFT;
+  return useEntry(drafts(kit), conversation) ?? NO_DRAFT;
 }

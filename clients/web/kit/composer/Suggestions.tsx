@@ -2,21 +2,24 @@
 import type { Entry } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { Users } from 'lucide-react';
-import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useMemo, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
+import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useId, useMemo, useState } from 'react';
 import { isEveryone, matchNames, mentionsIn, normalizeAtSigns, WORD } from '../content/mentions.ts';
 import { isSameName } from '../format.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { directoryOf, PROFILES_MAX, recentSenders } from '../people/directory.ts';
 import { SEARCH_DEBOUNCE_MS, useMemberSearch } from '../people/members.ts';
-import { Avatar, Name } from '../people/Name.tsx';
+import { Avatar, Handle, Name } from '../people/Name.tsx';
 import { useStore } from '../state/store.ts';
 import { useLoad } from '../ui/useLoad.ts';
+import { pickName, picksIn } from './picks.ts';
 
 const SUGGESTIONS_MAX = 8;
 const SENDERS_MAX = 100;
-export const LIST_ID = 'suggestions';
 
 export interface Completion {
+  /** The id of the list's element. */
+  id: string;
   users: string[];
   selected: number;
   accept: (user: string) => void;
@@ -35,8 +38,10 @@ interface Options {
 }
 
 export function useCompletion({ conversation: { group, channel }, messages, before, mayMentionAll, replace }: Options): Completion {
+  const kit = useKit();
   const client = useClient();
-  const directory = directoryOf(client, group);
+  const id = useId();
+  const directory = directoryOf(kit, group);
   const names = useStore(directory.names);
   const match = /@([^@\s][^@\n]{0,63})?$/.exec(normalizeAtSigns(before.slice(-66)));
   const start = before.length - (match?.[0].length ?? 0);
@@ -84,7 +89,7 @@ export function useCompletion({ conversation: { group, channel }, messages, befo
   const selected = choice.query === query ? Math.min(choice.selected, users.length - 1) : 0;
   const accept = (user: string): void => {
     setDismissedAt(start);
-    replace(start, `@${user} `);
+    replace(start, `@${user === 'everyone' ? user : pickName(kit, group, user)} `);
   };
   const handleKey = ({ key, shiftKey }: KeyboardEvent): boolean => {
     const user = users[selected];
@@ -96,29 +101,35 @@ export function useCompletion({ conversation: { group, channel }, messages, befo
     else return false;
     return true;
   };
-  return { users, selected, accept, handleKey };
+  return { id, users, selected, accept, handleKey };
 }
 
 /** A sentence, if a text seems to mention somebody who will not be notified. */
 export function useMentionHint(group: string, text: string, mayMentionAll: boolean): string | undefined {
-  const names = useStore(directoryOf(useClient(), group).names);
+  const kit = useKit();
+  const names = useStore(directoryOf(kit, group).names);
   const known = text.includes('@') ? names.slice(0, PROFILES_MAX) : [];
   const profiles = useProfiles(known).data;
   const displayNameOf = (user: string): string => profiles?.get(user)?.displayName.trim() || user;
   const { users, all } = mentionsIn(text, [...names, ...known.map(displayNameOf)]);
-  if (all && !mayMentionAll) return 'Only moderators can notify everyone. Your message will notify nobody by this name.';
+  if (all && !mayMentionAll) return kit.t('Only moderators can notify everyone. Your message will notify nobody by this name.');
   const usersNamed = (name: string): string[] => known.filter((user) => isSameName(displayNameOf(user), name));
-  const ambiguous = users.find((name) => matchNames(`@${name}`, names).length === 0 && usersNamed(name).length > 1);
-  return ambiguous && `Several people are named ${ambiguous}. Write @${usersNamed(ambiguous).join(' or @')} instead.`;
+  const isResolved = (name: string): boolean => matchNames(`@${name}`, [...names, ...picksIn(kit, group).keys()]).length > 0;
+  const ambiguous = users.find((name) => !isResolved(name) && usersNamed(name).length > 1);
+  if (ambiguous && !kit.options.showUserNames) return kit.t('Several people are named {name}. Choose a suggestion.', { name: ambiguous });
+  return (
+    ambiguous && kit.t('Several people are named {name}. Write @{users} instead.', { name: ambiguous, users: usersNamed(ambiguous).join(`${kit.t(' or ')}@`) })
+  );
 }
 
-export function Suggestions({ users, selected, accept }: Completion): ReactElement {
+export function Suggestions({ id, users, selected, accept }: Completion): ReactElement {
+  const kit = useKit();
   return (
-    <div id={LIST_ID} className="suggestions" role="listbox" aria-label="People">
+    <div id={id} className="suggestions" role="listbox" aria-label={kit.t('People')}>
       {users.map((user, index) => (
         <div
           key={user}
-          id={`${LIST_ID}-${index}`}
+          id={`${id}-${index}`}
           role="option"
           tabIndex={-1}
           aria-selected={index === selected}
@@ -129,10 +140,8 @@ export function Suggestions({ users, selected, accept }: Completion): ReactEleme
           }}
         >
           {user === 'everyone' ? <Users size={24} /> : <Avatar user={user} />}
-          {user === 'everyone' ? <span className="name">Notify all members</span> : <Name user={user} />}
-          <small>
-            @<bdi>{user}</bdi>
-          </small>
+          {user === 'everyone' ? <span className="name">{kit.t('Notify all members')}</span> : <Name user={user} />}
+          <Handle user={user} isAlwaysShown={user === 'everyone'} />
         </div>
       ))}
     </div>

@@ -2,13 +2,14 @@
 import type { Entry } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type KeyboardEvent, type ReactElement, type RefObject, type SyntheticEvent, useEffect, useLayoutEffect, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
 import { directionOf, isInFence } from '../content/markdown.ts';
 import type { Access } from '../conversation/access.ts';
 import { isEditable } from '../conversation/actions.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { isComposing } from '../ui/keys.ts';
 import { beginEdit, draftOf, setText } from './drafts.ts';
-import { LIST_ID, Suggestions, useCompletion } from './Suggestions.tsx';
+import { Suggestions, useCompletion } from './Suggestions.tsx';
 import { attach } from './uploads.ts';
 
 /** The part of the log's height that Page Up and Page Down scroll. */
@@ -34,9 +35,10 @@ export function insert(input: HTMLTextAreaElement | null, text: string, from?: n
 }
 
 export function TextBox({ conversation, access, label, textareaRef, messages, text, onSubmit, onCancel }: Props): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const channel = client.channel(conversation.group, conversation.channel);
-  const { editing, replyTo } = draftOf(conversation);
+  const { editing, replyTo } = draftOf(kit, conversation);
   /** 0 without the focus, which closes the suggestions. */
   const [caret, setCaret] = useState(0);
   const trackCaret = (event: SyntheticEvent<HTMLTextAreaElement>): void => setCaret(event.currentTarget.selectionEnd);
@@ -59,9 +61,9 @@ export function TextBox({ conversation, access, label, textareaRef, messages, te
     if (event.key === 'Escape' && (editing || replyTo)) event.stopPropagation();
     if (completion.handleKey(event)) event.stopPropagation();
     else if (event.key === 'Enter' && !addsLine) onSubmit();
-    else if (pages && scrollHeight <= clientHeight) scrollLog(conversation.root ? '.replies' : '.log', pages);
+    else if (pages && scrollHeight <= clientHeight) scrollLog(kit, conversation.root ? '.replies' : '.log', pages);
     else if (event.key === 'Escape') onCancel();
-    else if (last) beginEdit(conversation, last.position, last.text);
+    else if (last) beginEdit(kit, conversation, last);
     else return;
     event.preventDefault();
   };
@@ -75,44 +77,49 @@ export function TextBox({ conversation, access, label, textareaRef, messages, te
         rows={1}
         dir={directionOf(text)}
         value={text}
-        aria-label={conversation.root ? 'Write a reply' : 'Write a message'}
+        aria-label={conversation.root ? kit.t('Write a reply') : kit.t('Write a message')}
         data-initial-focus={(conversation.root && !matchMedia('(pointer: coarse)').matches) || undefined}
-        placeholder={access.restriction ? 'You cannot write here' : `${conversation.root ? 'Reply in' : 'Message'} ${label}`}
+        placeholder={
+          access.restriction ? kit.t('You cannot write here') : conversation.root ? kit.t('Reply in thread') : kit.t('Message {name}', { name: label })
+        }
         aria-autocomplete="list"
-        aria-controls={isCompleting ? LIST_ID : undefined}
-        aria-activedescendant={isCompleting ? `${LIST_ID}-${completion.selected}` : undefined}
+        aria-controls={isCompleting ? completion.id : undefined}
+        aria-activedescendant={isCompleting ? `${completion.id}-${completion.selected}` : undefined}
         onKeyDown={onKeyDown}
         onKeyUp={trackCaret}
         onClick={trackCaret}
         onBlur={() => setCaret(0)}
         onChange={(event) => {
           const { value } = event.currentTarget;
-          setText(conversation, value);
+          setText(kit, conversation, value);
           trackCaret(event);
           access.revalidate();
           if (value && !editing && !access.restriction && !conversation.root) channel.typing();
         }}
-        onPaste={({ clipboardData }) => attach(client, conversation, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
+        onPaste={({ clipboardData }) => attach(kit, conversation, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
       />
     </>
   );
 }
 
-function scrollLog(selector: string, pages: number): void {
-  const log = document.querySelector(selector);
+function scrollLog(kit: Kit, selector: string, pages: number): void {
+  const log = kit.find(selector);
   log?.scrollBy(0, pages * log.clientHeight * PAGE_SCROLL_FRACTION);
 }
 
-/** A character that is typed outside any field or dialog goes to the box; within a thread, to the thread's. A space is left to buttons and to scrolling. */
+/** A character that is typed in the chat, outside any field or dialog, goes to the text box; within a thread, to the thread's. A space is left to buttons and to scrolling. */
 function useTypeToFocus(textareaRef: RefObject<HTMLTextAreaElement | null>, isInThread: boolean): void {
+  const kit = useKit();
   useEffect(() => {
     const redirect = ({ key, ctrlKey, metaKey, target }: globalThis.KeyboardEvent): void => {
+      if (!kit.options.fillsPage && !kit.box.current?.contains(target as Element)) return;
       if (isInThread !== Boolean((target as Element).closest('.thread'))) return;
-      if (/^\S$/u.test(key) && !ctrlKey && !metaKey && !(target as Element).closest('input, textarea, select, dialog')) textareaRef.current?.focus();
+      if (/^\S$/u.test(key) && !ctrlKey && !metaKey && !(target as Element).closest('input, textarea, select, dialog, .throng-slot'))
+        textareaRef.current?.focus();
     };
     document.body.addEventListener('keydown', redirect);
     return () => document.body.removeEventListener('keydown', redirect);
-  }, [textareaRef, isInThread]);
+  }, [kit, textareaRef, isInThread]);
 }
 
 function useAutoHeight(textareaRef: RefObject<HTMLTextAreaElement | null>, text: string): void {

@@ -1,10 +1,10 @@
 // The files in the composers. Each is uploaded at once, and a message reaches the outbox only when all of its files are stored.
-import type { Attachment, Client, ThrongError } from '@throng/client';
-import { AppError, type ConversationId } from '../../page/src/site.ts';
-import { isSessionEnding, keyOf } from '../../page/src/state/session.ts';
-import { describeUpload } from '../errors.ts';
+import type { Attachment, ThrongError } from '@throng/client';
+import { AppError, describeUpload } from '../errors.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
+import { isSigningOut, keyOf, perClient } from '../state/session.ts';
 import { Store, useStore } from '../state/store.ts';
-import { showError } from '../ui/Toasts.tsx';
 import { restoreText } from './drafts.ts';
 import { prepare } from './prepare.ts';
 import { type ComposedMessage, sendText } from './sending.ts';
@@ -30,107 +30,152 @@ export interface Upload {
 }
 
 /** Those of all channels, so that they survive a look into another one. */
-const uploads = new Store<Upload[]>([]);
-let lastId = 0;
+const uploads = perClient(() => new Store<Upload[]>([]));
 /** One file is prepared at a time: a decoded photo takes hundreds of megabytes. */
-let preparing: Promise<unknown> = Promise.resolve();
-const transfers = new Set<Promise<unknown>>();
+const work = perClient(() => ({ lastId: 0, preparing: Promise.resolve<unknown>(undefined) }));
+const transfers = perClient(() => new Set<Promise<unknown>>());
 
 const isAttached = (upload: Upload, conversation: ConversationId): boolean => keyOf(upload.conversation) === keyOf(conversation) && !upload.message;
-const update = (id: number, fields: Partial<Upload>): void => uploads.set(uploads.get().map((other) => (other.id === id ? { ...other, ...fields } : other)));
+const update = (kit: Kit, id: number, fields: Partial<Upload>): void =>
+  uploads(kit).set(
+    uploads(kit)
+      .get()
+      .map((other) => (other.id === id ? { ...other, ...fields } : other)),
+  );
 
-export const useUploads = (conversation: ConversationId): Upload[] => useStore(uploads).filter((upload) => keyOf(upload.conversation) === keyOf(conversation));
+export const useUploads = (conversation: ConversationId): Upload[] => {
+  const kit = useKit();
+  return useStore(uploads(kit)).filter((upload) => keyOf(upload.conversation) === keyOf(conversation));
+};
 
-addEventListener('beforeunload', (event) => uploads.get().length > 0 && !isSessionEnding && event.preventDefault());
-// The files do not survive the page, so their captions become drafts again.
-addEventListener('pagehide', () => {
-  for (const { id } of uploads.get()) detach(undefined, id);
-});
+/** The files do not survive the page. Leaving it warns, and makes their captions drafts again, until the returned function is called. */
+export function watchUnload(kit: Kit): () => void {
+  const abort = new AbortController();
+  const discardAll = (): void => {
+    for (const { id } of uploads(kit).get()) discard(kit, id);
+  };
+  addEventListener('beforeunload', (event) => uploads(kit).get().length > 0 && !isSigningOut(kit).get() && event.preventDefault(), { signal: abort.signal });
+  addEventListener('pagehide', discardAll, { signal: abort.signal });
+  return () => abort.abort();
+}
 
-export function attach(client: Client, conversation: ConversationId, files: File[]): void {
+export function attach(kit: Kit, conversation: ConversationId, files: File[]): void {
   for (const file of files) {
     // Bidirectional marks can disguise an extension.
     const name = file.name.replace(/[\p{Cc}\p{Bidi_Control}]/gu, '');
-    const isFull = uploads.get().filter((other) => isAttached(other, conversation)).length >= ATTACHMENTS_MAX;
-    if (isFull) return showError(new AppError(`You can attach up to ${ATTACHMENTS_MAX} files to a message.`));
-    if (file.size === 0) showError(new AppError(`“\u2068${name}\u2069” is empty and cannot be sent.`));
-    else void run(client, { id: ++lastId, conversation, name, abort: new AbortController() }, file);
+    const isFull =
+      uploads(kit)
+        .get()
+        .filter((other) => isAttached(other, conversation)).length >= ATTACHMENTS_MAX;
+    if (isFull) return kit.showError(new AppError(kit.t('You can attach up to {count} files to a message.', { count: ATTACHMENTS_MAX })));
+    if (file.size === 0) kit.showError(new AppError(kit.t('“{name}” is empty and cannot be sent.', { name: `\u2068${name}\u2069` })));
+    else void run(kit, { id: ++work(kit).lastId, conversation, name, abort: new AbortController() }, file);
   }
 }
 
 /** Returns the stored files of a message that was not sent to the composer. */
-export const reattach = (conversation: ConversationId, files: Attachment[]): void =>
-  uploads.set([...uploads.get(), ...files.map((stored) => ({ id: ++lastId, conversation, name: stored.name, stored }))]);
+export const reattach = (kit: Kit, conversation: ConversationId, files: Attachment[]): void =>
+  uploads(kit).set([...uploads(kit).get(), ...files.map((stored) => ({ id: ++work(kit).lastId, conversation, name: stored.name, stored }))]);
 
-async function withTransferSlot(transfer: () => Promise<void>): Promise<void> {
-  while (transfers.size >= PARALLEL_MAX) await Promise.race(transfers).catch(() => {});
-  const running: Promise<void> = transfer().finally(() => transfers.delete(running));
-  transfers.add(running);
+async function withTransferSlot(kit: Kit, transfer: () => Promise<void>): Promise<void> {
+  while (transfers(kit).size >= PARALLEL_MAX) await Promise.race(transfers(kit)).catch(() => {});
+  const running: Promise<void> = transfer().finally(() => transfers(kit).delete(running));
+  transfers(kit).add(running);
   return running;
 }
 
-async function run(client: Client, upload: Upload, file: File): Promise<void> {
+async function run(kit: Kit, upload: Upload, file: File): Promise<void> {
   const { id, conversation, name } = upload;
-  uploads.set([...uploads.get(), upload]);
-  const ready = preparing.then(() => prepare(file));
-  preparing = ready.catch(() => {});
+  uploads(kit).set([...uploads(kit).get(), upload]);
+  const ready = work(kit).preparing.then(() => prepare(file));
+  work(kit).preparing = ready.catch(() => {});
   const prepared = await ready.catch(() => undefined);
-  if (!prepared) return update(id, { problem: { text: 'This file cannot be read.' } });
+  if (!prepared) return update(kit, id, { problem: { text: kit.t('This file cannot be read.') } });
   const { blob, metadata, thumbnail, preview, mayHaveLocation } = prepared;
-  if (preview) update(id, { preview });
+  if (preview) update(kit, id, { preview });
   const waitForUser = (text: string, label: string): Promise<void> =>
-    new Promise<void>((resume) => update(id, { problem: { text, label, resume } })).then(() => update(id, { problem: undefined, progress: 0 }));
-  if (mayHaveLocation) await waitForUser('This file may contain its location, which cannot be removed.', 'Attach anyway');
+    new Promise<void>((resume) => update(kit, id, { problem: { text, label, resume } })).then(() => update(kit, id, { problem: undefined, progress: 0 }));
+  if (mayHaveLocation) await waitForUser(kit.t('This file may contain its location, which cannot be removed.'), kit.t('Attach anyway'));
   // A retry has the same ids, so it skips what has arrived.
   const [fileId, thumbnailId] = crypto.getRandomValues(new BigUint64Array(2));
   const transfer = async (): Promise<void> => {
     const signal = upload.abort?.signal;
-    const onProgress = (done: number, total: number): void => update(id, { progress: done / total });
-    const stored = await client.upload(conversation.group, conversation.channel, new File([blob], name, { type: blob.type }), {
+    const onProgress = (done: number, total: number): void => update(kit, id, { progress: done / total });
+    const stored = await kit.client.upload(conversation.group, conversation.channel, new File([blob], name, { type: blob.type }), {
       id: fileId,
       onProgress,
       signal,
     });
-    const storedThumbnail = thumbnail && (await client.upload(conversation.group, conversation.channel, thumbnail, { id: thumbnailId, signal }));
-    update(id, { stored: { ...stored, ...metadata, thumbnail: storedThumbnail?.id } });
+    const storedThumbnail = thumbnail && (await kit.client.upload(conversation.group, conversation.channel, thumbnail, { id: thumbnailId, signal }));
+    update(kit, id, { stored: { ...stored, ...metadata, thumbnail: storedThumbnail?.id } });
   };
   for (;;) {
     try {
-      await withTransferSlot(transfer);
-      return sendReady(client);
+      await withTransferSlot(kit, transfer);
+      return sendReady(kit);
     } catch (error) {
       if (upload.abort?.signal.aborted) return;
       // The user may have left the channel.
-      if (uploads.get().some((other) => other.id === id && other.message)) showError(new AppError('A message is waiting, because an upload has failed.'));
-      if ((error as ThrongError).code === 'message_too_large') return update(id, { problem: { text: describeUpload(error) } });
-      await waitForUser(describeUpload(error), 'Retry');
+      if (
+        uploads(kit)
+          .get()
+          .some((other) => other.id === id && other.message)
+      )
+        kit.showError(new AppError(kit.t('A message is waiting, because an upload has failed.')));
+      if ((error as ThrongError).code === 'message_too_large') return update(kit, id, { problem: { text: describeUpload(kit, error) } });
+      await waitForUser(describeUpload(kit, error), kit.t('Retry'));
     }
   }
 }
 
-/** Cancels a file. With a client, a message that waits for it is sent with its other files. Without any, its caption is a draft again. */
-export function detach(client: Client | undefined, id: number): void {
-  const { abort, message, conversation } = uploads.get().find((other) => other.id === id) ?? {};
+/** Cancels a file. If it is the last one of a waiting message, the caption is a draft again. */
+function discard(kit: Kit, id: number): void {
+  const { abort, message, conversation } =
+    uploads(kit)
+      .get()
+      .find((other) => other.id === id) ?? {};
   abort?.abort();
-  uploads.set(uploads.get().filter((other) => other.id !== id));
-  if (conversation && message && !uploads.get().some((other) => other.message === message)) restoreText(conversation, message.text, message.quote);
-  if (client) sendReady(client);
+  uploads(kit).set(
+    uploads(kit)
+      .get()
+      .filter((other) => other.id !== id),
+  );
+  if (
+    conversation &&
+    message &&
+    !uploads(kit)
+      .get()
+      .some((other) => other.message === message)
+  )
+    restoreText(kit, conversation, message.text, message.quote);
 }
 
-export function sendWithFiles(client: Client, conversation: ConversationId, message: ComposedMessage): void {
-  for (const { id } of uploads
+/** Cancels a file, and sends a message that waits for it with its other files. */
+export function detach(kit: Kit, id: number): void {
+  discard(kit, id);
+  sendReady(kit);
+}
+
+export function sendWithFiles(kit: Kit, conversation: ConversationId, message: ComposedMessage): void {
+  for (const { id } of uploads(kit)
     .get()
     .filter((upload) => isAttached(upload, conversation))
     .slice(0, ATTACHMENTS_MAX))
-    update(id, { message });
-  sendReady(client);
+    update(kit, id, { message });
+  sendReady(kit);
 }
 
-function sendReady(client: Client): void {
-  for (const { conversation, message } of uploads.get()) {
-    const files = uploads.get().flatMap((other) => (other.message === message ? [other.stored] : []));
+function sendReady(kit: Kit): void {
+  for (const { conversation, message } of uploads(kit).get()) {
+    const files = uploads(kit)
+      .get()
+      .flatMap((other) => (other.message === message ? [other.stored] : []));
     if (!message || files.length === 0 || !files.every((file) => file !== undefined)) continue;
-    sendText(client, conversation, message, files);
-    uploads.set(uploads.get().filter((other) => other.message !== message));
+    sendText(kit, conversation, message, files);
+    uploads(kit).set(
+      uploads(kit)
+        .get()
+        .filter((other) => other.message !== message),
+    );
   }
 }

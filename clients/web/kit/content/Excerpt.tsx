@@ -3,12 +3,13 @@
 import { attachmentKind, type Entry } from '@throng/client';
 import { useProfiles } from '@throng/client/react';
 import { type ReactElement, type ReactNode, useMemo } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import type { Route } from '../../page/src/state/path.ts';
-import { routeTo } from '../../page/src/state/route.ts';
-import { briefTimeOf, fullTimeOf } from '../format.ts';
+import { briefTimeOf, fullTimeOf, isName } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId, Route } from '../options.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { shownUsers } from '../people/person.ts';
+import { routeTo } from '../state/route.ts';
+import type { TextKey } from '../strings.ts';
 import { Link } from '../ui/Link.tsx';
 import { applyEdits, directionOf, plainOf } from './markdown.ts';
 import { matchNames } from './mentions.ts';
@@ -28,13 +29,18 @@ export const isMarkdown = (contentType: string): boolean => contentType === '' |
 const shortened = (text: string): string => (text.length > SUMMARY_CHARS ? `${text.slice(0, SUMMARY_CHARS)}…` : text);
 
 /** By the content type of the channel list's preview, whose text is the file's name. */
-const FILE_LABELS = new Map(Object.entries({ 'throng/photo': 'Photo', 'throng/video': 'Video', 'throng/audio': 'Audio', 'throng/file': '' }));
+const FILE_LABELS = new Map<string, TextKey | undefined>(
+  Object.entries({ 'throng/photo': 'Photo', 'throng/video': 'Video', 'throng/audio': 'Audio', 'throng/file': undefined } as const),
+);
 
-export function summaryOf({ contentType, text, annotations }: Content): string {
+export function summaryOf(kit: Kit, { contentType, text, annotations }: Content): string {
   const first = annotations?.attachments?.[0];
-  if (first && !text) return FILE_LABELS.get(`throng/${attachmentKind(first)}`) || first.name;
-  if (FILE_LABELS.has(contentType)) return FILE_LABELS.get(contentType) || shortened(text);
-  if (!isText(contentType)) return isPicture(contentType) ? 'Picture' : 'Attachment';
+  const isFileOnly = first && !text;
+  const label = FILE_LABELS.get(isFileOnly ? `throng/${attachmentKind(first)}` : contentType);
+  if (label) return kit.t(label);
+  if (isFileOnly) return first.name;
+  if (FILE_LABELS.has(contentType)) return shortened(text);
+  if (!isText(contentType)) return isPicture(contentType) ? kit.t('Picture') : kit.t('Attachment');
   return isMarkdown(contentType) ? plainOf(shortened(text)) : shortened(text);
 }
 
@@ -42,8 +48,14 @@ export function summaryOf({ contentType, text, annotations }: Content): string {
 type Content = Pick<Entry, 'contentType' | 'text'> & Partial<Pick<Entry, 'mentions' | 'annotations'>>;
 
 /** A summary in which mentions show display names. */
-function useLabelled(summary: string, { mentions }: Content): string {
-  const matches = summary.includes('@') ? matchNames(summary, mentions?.users ?? shownUsers(() => true)) : [];
+export function useLabelled(summary: string, { mentions }: Content): string {
+  const kit = useKit();
+  // Without the mentions, any word after an `@` may be a user name.
+  const guessed = (): string[] => [
+    ...shownUsers(kit, () => true),
+    ...(kit.options.showUserNames ? [] : (summary.match(/(?<=@)[\w|:.-]*\w/g) ?? []).filter(isName)),
+  ];
+  const matches = summary.includes('@') ? matchNames(summary, mentions?.users ?? guessed()) : [];
   const profiles = useProfiles(matches.map(({ name }) => name)).data;
   const edits = matches.flatMap((match) => {
     const label = profiles?.get(match.name)?.displayName.trim();
@@ -53,7 +65,8 @@ function useLabelled(summary: string, { mentions }: Content): string {
 }
 
 export function Summary({ content }: { content: Content }): ReactElement {
-  const summary = summaryOf(content);
+  const kit = useKit();
+  const summary = summaryOf(kit, content);
   const labelled = useLabelled(summary, content);
   return (
     <bdi className="summary" dir={directionOf(summary)}>
@@ -64,18 +77,20 @@ export function Summary({ content }: { content: Content }): ReactElement {
 
 /** A system message has the app's name, which a user may have too, so it gets no profile. */
 export function Sender({ entry }: { entry: Entry }): ReactElement {
+  const kit = useKit();
   if (entry.senderNumber !== 0n) return <Name user={entry.sender} />;
   return (
     <span className="name">
       <bdi>{entry.sender}</bdi>
-      <small className="label">App</small>
+      <small className="label">{kit.t('App')}</small>
     </span>
   );
 }
 
 /** One line with the sender and the content of a quoted message. */
 export function QuotedMessage({ entry }: { entry: Entry | undefined }): ReactElement {
-  if (entry?.hole !== 'none') return <em>{entry?.hole === 'recalled' || entry?.hole === 'deleted' ? 'Deleted message' : 'Original message'}</em>;
+  const kit = useKit();
+  if (entry?.hole !== 'none') return <em>{entry?.hole === 'recalled' || entry?.hole === 'deleted' ? kit.t('Deleted message') : kit.t('Original message')}</em>;
   return (
     <>
       <Sender entry={entry} />
@@ -99,7 +114,8 @@ interface Props {
 
 /** A link to a message. */
 export function Excerpt({ conversation, entry, channelLabel, patterns, to = routeTo(conversation, entry), footer }: Props): ReactElement {
-  const summary = useLabelled(summaryOf(entry), entry);
+  const kit = useKit();
+  const summary = useLabelled(summaryOf(kit, entry), entry);
   const marked = useMemo(() => {
     if (!patterns) return undefined;
     const names = entry.annotations?.attachments?.map(({ name }) => name).filter((name) => name !== summary) ?? [];
@@ -114,9 +130,9 @@ export function Excerpt({ conversation, entry, channelLabel, patterns, to = rout
       <span className="byline">
         <Sender entry={entry} />
         {channelLabel && <bdi className="where">{channelLabel}</bdi>}
-        <time>{(patterns ? fullTimeOf : briefTimeOf)(entry.time)}</time>
+        <time>{(patterns ? fullTimeOf : briefTimeOf)(kit, entry.time)}</time>
       </span>
-      <span className="summary" dir={directionOf(summaryOf(entry))}>
+      <span className="summary" dir={directionOf(summaryOf(kit, entry))}>
         {marked?.body ?? summary}
       </span>
       {marked?.files.map(({ index, text }) => (

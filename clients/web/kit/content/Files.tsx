@@ -1,14 +1,13 @@
 // The attachments of a message: a gallery with its large view, players and downloads. Every box has its final size before anything loads.
-import { type Attachment, attachmentKind, type Client } from '@throng/client';
+import { type Attachment, attachmentKind } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { ChevronLeft, ChevronRight, Download, File, X } from 'lucide-react';
 import { type ReactElement, type ReactNode, useEffect, useLayoutEffect, useRef, useState } from 'react';
-import { AppError } from '../../page/src/site.ts';
-import { errorTextFor } from '../errors.ts';
+import { AppError, errorTextFor } from '../errors.ts';
 import { countdownOf, fileSizeOf } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
 import { IconButton } from '../ui/IconButton.tsx';
-import { closeOverlay, Modal } from '../ui/Overlay.tsx';
-import { showError } from '../ui/Toasts.tsx';
+import { Modal } from '../ui/Overlay.tsx';
 import { BrokenPicture, boxOf } from './Picture.tsx';
 import { PHOTO_PIXELS_MAX, type Size } from './pictures.ts';
 import { type FileDisplay, type Source, usePictureUrl, useUrl } from './urls.ts';
@@ -31,6 +30,7 @@ interface FilesProps {
 }
 
 export function Files({ attachments, source, onOpen, children }: FilesProps): ReactElement {
+  const kit = useKit();
   const ref = useRef<HTMLDivElement>(null);
   const [isVisible, setVisible] = useState(false);
   useEffect(() => {
@@ -48,7 +48,7 @@ export function Files({ attachments, source, onOpen, children }: FilesProps): Re
             type="button"
             className="picture"
             style={photos.length === 1 ? boxOf(sizeOf(file)) : undefined}
-            aria-label={`Open ${file.name}`}
+            aria-label={kit.t('Open {name}', { name: file.name })}
             disabled={!source}
             onClick={() => onOpen(<LargeView photos={photos} first={index} source={source} />)}
           >
@@ -70,25 +70,27 @@ function Photo({ file, id, alt, ...display }: Props & { id: bigint; alt: string 
 }
 
 function LargeView({ photos, first, source }: { photos: Attachment[]; first: number; source: Source | undefined }): ReactElement {
+  const kit = useKit();
   const [index, setIndex] = useState(first);
   const file = photos[index] as Attachment;
   const move = (by = 0): void => setIndex((index + by + photos.length) % photos.length);
   useLayoutEffect(() => {
     const onKey = ({ key, altKey }: KeyboardEvent): void => move(altKey ? 0 : { ArrowLeft: -1, ArrowRight: 1 }[key]);
-    addEventListener('keydown', onKey);
-    return () => removeEventListener('keydown', onKey);
+    const box = kit.box.current;
+    box?.addEventListener('keydown', onKey);
+    return () => box?.removeEventListener('keydown', onKey);
   });
   return (
-    <Modal label="Photos" className="large-view">
+    <Modal label={kit.t('Photos')} className="large-view">
       <header>
         <p aria-live="polite">
-          {photos.length > 1 && `${index + 1} of ${photos.length} · `}
+          {photos.length > 1 && `${kit.t('{index} of {count}', { index: index + 1, count: photos.length })} · `}
           <bdi>{file.name}</bdi>
         </p>
-        {photos.length > 1 && <IconButton icon={ChevronLeft} label="Previous" onClick={() => move(-1)} />}
-        {photos.length > 1 && <IconButton icon={ChevronRight} label="Next" onClick={() => move(1)} />}
+        {photos.length > 1 && <IconButton icon={ChevronLeft} label={kit.t('Previous')} onClick={() => move(-1)} />}
+        {photos.length > 1 && <IconButton icon={ChevronRight} label={kit.t('Next')} onClick={() => move(1)} />}
         <SaveButton file={file} source={source} />
-        <IconButton icon={X} label="Close" onClick={closeOverlay} data-initial-focus />
+        <IconButton icon={X} label={kit.t('Close')} onClick={kit.closeOverlay} data-initial-focus />
       </header>
       <div className="stage">
         <Photo key={index} file={file} source={source} isVisible id={file.id} alt={file.name} />
@@ -99,6 +101,7 @@ function LargeView({ photos, first, source }: { photos: Attachment[]; first: num
 
 /** A file, below its player if it is audio or video. */
 function FileCard({ file, ...display }: Props): ReactElement {
+  const kit = useKit();
   const kind = attachmentKind(file);
   const Player = (kind === 'audio' || kind === 'video') && (kind as 'video');
   const { url, isBroken, onError } = useUrl(display, Player ? file.id : undefined);
@@ -112,7 +115,11 @@ function FileCard({ file, ...display }: Props): ReactElement {
     if (url && playback.isPlaying) player.current?.play().catch(() => {});
   }, [url]);
   // A long name is cut off before its extension.
-  const details = [/\.(\w{1,8})$/.exec(file.name)?.[1]?.toUpperCase(), fileSizeOf(file.size), file.durationMs && countdownOf(file.durationMs)];
+  const details = [
+    /\.(\w{1,8})$/.exec(file.name)?.[1]?.toUpperCase(),
+    fileSizeOf(file.size, kit.options.locale),
+    file.durationMs && countdownOf(file.durationMs),
+  ];
   return (
     <div className="attachment">
       {Player && (
@@ -137,7 +144,7 @@ function FileCard({ file, ...display }: Props): ReactElement {
         <File size={24} />
         <div>
           <bdi title={file.name}>{file.name}</bdi>
-          <small>{[...details, isBroken && 'Cannot be played'].filter(Boolean).join(' · ')}</small>
+          <small>{[...details, isBroken && kit.t('Cannot be played')].filter(Boolean).join(' · ')}</small>
         </div>
         <SaveButton file={file} source={display.source} />
       </div>
@@ -145,16 +152,17 @@ function FileCard({ file, ...display }: Props): ReactElement {
   );
 }
 
-async function readEvidence(client: Client, { group, channel, position }: Source, id: bigint, signal: AbortSignal): Promise<Response['body']> {
-  const url = (await client.reportFiles(group, channel, position, { signal })).urls.get(id);
+async function readEvidence(kit: Kit, { group, channel, position }: Source, id: bigint, signal: AbortSignal): Promise<Response['body']> {
+  const url = (await kit.client.reportFiles(group, channel, position, { signal })).urls.get(id);
   // A response that an `img` has put into the cache lacks the CORS headers.
   const response = url ? await fetch(url, { signal, cache: 'no-store' }) : undefined;
-  if (!response?.ok) throw new AppError('This file is no longer available.');
+  if (!response?.ok) throw new AppError(kit.t('This file is no longer available.'));
   return response.body;
 }
 
 /** A link would open a photo instead of saving it, and leave the app if the store refused it. */
 function SaveButton({ file, source }: Omit<Props, 'isVisible'>): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const [running, setRunning] = useState<{ abort: AbortController; progress: number }>();
   const save = async ({ group, channel, position, isEvidence }: Source): Promise<void> => {
@@ -164,7 +172,7 @@ function SaveButton({ file, source }: Omit<Props, 'isVisible'>): ReactElement {
     try {
       const { signal } = abort;
       const stream = await (isEvidence
-        ? readEvidence(client, { group, channel, position }, file.id, signal)
+        ? readEvidence(kit, { group, channel, position }, file.id, signal)
         : client.download(group, channel, position, file.id, { onProgress, signal }));
       // Never the sender's type: a blob URL has this page's origin, and SVG and HTML can hold scripts.
       const href = URL.createObjectURL(await new Response(stream, { headers: { 'content-type': 'application/octet-stream' } }).blob());
@@ -172,16 +180,16 @@ function SaveButton({ file, source }: Omit<Props, 'isVisible'>): ReactElement {
       setTimeout(() => URL.revokeObjectURL(href), OBJECT_URL_TTL_MS);
     } catch (error) {
       // A response replaces the error of its stream with a TypeError.
-      if (!abort.signal.aborted) showError(error instanceof TypeError ? new AppError(errorTextFor('transfer_failed')) : error);
+      if (!abort.signal.aborted) kit.showError(error instanceof TypeError ? new AppError(errorTextFor(kit, 'transfer_failed')) : error);
     }
     setRunning(undefined);
   };
   return (
     <>
-      {running && <progress value={running.progress} aria-label="Downloading" />}
+      {running && <progress value={running.progress} aria-label={kit.t('Downloading')} />}
       <IconButton
         icon={running ? X : Download}
-        label={running ? 'Cancel the download' : `Download ${file.name}`}
+        label={running ? kit.t('Cancel the download') : kit.t('Download {name}', { name: file.name })}
         disabled={!source}
         onClick={() => (running ? running.abort.abort() : source && save(source))}
       />

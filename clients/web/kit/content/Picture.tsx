@@ -1,8 +1,9 @@
 // A picture in the body of a message, as earlier versions of this app sent it: with its thumbnail and its large view.
 import { Download, ImageOff, X } from 'lucide-react';
-import { type CSSProperties, type ReactElement, useEffect, useMemo, useState } from 'react';
+import { type CSSProperties, type ReactElement, useLayoutEffect, useMemo, useState } from 'react';
+import { useKit } from '../kit.ts';
 import { IconButton } from '../ui/IconButton.tsx';
-import { closeOverlay, Modal } from '../ui/Overlay.tsx';
+import { Modal } from '../ui/Overlay.tsx';
 import { fit, inspect, type Size } from './pictures.ts';
 
 const WIDTH_MAX = 400;
@@ -14,29 +15,35 @@ export function boxOf(size: Size): CSSProperties {
   return { width, maxHeight: HEIGHT_MAX, aspectRatio: `${width} / ${height}` };
 }
 
-export const BrokenPicture = (): ReactElement => (
-  <span className="broken">
-    <ImageOff size={16} /> This picture cannot be shown.
-  </span>
-);
+export const BrokenPicture = (): ReactElement => {
+  const kit = useKit();
+  return (
+    <span className="broken">
+      <ImageOff size={16} /> {kit.t('This picture cannot be shown.')}
+    </span>
+  );
+};
 
 /** The blob's type comes from the header, never from the sender: a blob URL has this page's origin, and SVG can hold scripts. */
-function usePicture(body: Uint8Array): (Size & { url: string }) | undefined {
-  const picture = useMemo(() => {
-    const header = inspect(body);
-    return header && { ...header, url: URL.createObjectURL(new Blob([body as Uint8Array<ArrayBuffer>], { type: `image/${header.type}` })) };
-  }, [body]);
-  useEffect(() => () => picture && URL.revokeObjectURL(picture.url), [picture]);
-  return picture;
+function usePicture(body: Uint8Array): (Size & { url: string | undefined }) | undefined {
+  const header = useMemo(() => inspect(body), [body]);
+  const [url, setUrl] = useState<string>();
+  useLayoutEffect(() => {
+    const created = header && URL.createObjectURL(new Blob([body as Uint8Array<ArrayBuffer>], { type: `image/${header.type}` }));
+    setUrl(created);
+    return () => void (created && URL.revokeObjectURL(created));
+  }, [body, header]);
+  return header && { ...header, url };
 }
 
 export function Picture({ body, onOpen }: { body: Uint8Array; onOpen: (largeView: ReactElement) => void }): ReactElement {
+  const kit = useKit();
   const picture = usePicture(body);
   const [isBroken, setBroken] = useState(false);
   if (!picture) return <BrokenPicture />;
   return (
     <button type="button" className="picture" style={boxOf(picture)} disabled={isBroken} onClick={() => onOpen(<LargeView body={body} />)}>
-      {isBroken ? <BrokenPicture /> : <img src={picture.url} alt="Attachment; open the large view" decoding="async" onError={() => setBroken(true)} />}
+      {isBroken ? <BrokenPicture /> : <img src={picture.url} alt={kit.t('Attachment; open the large view')} decoding="async" onError={() => setBroken(true)} />}
     </button>
   );
 }
@@ -47,16 +54,17 @@ export function Thumbnail({ body }: { body: Uint8Array }): ReactElement {
 }
 
 function LargeView({ body }: { body: Uint8Array }): ReactElement {
+  const kit = useKit();
   const url = usePicture(body)?.url;
   return (
-    <Modal label="Picture" className="large-view">
+    <Modal label={kit.t('Picture')} className="large-view">
       <header>
-        <a className="icon-button" href={url} download="picture" aria-label="Download" title="Download">
+        <a className="icon-button" href={url} download="picture" aria-label={kit.t('Download')} title={kit.t('Download')}>
           <Download size={18} />
         </a>
-        <IconButton icon={X} label="Close" onClick={closeOverlay} data-initial-focus />
+        <IconButton icon={X} label={kit.t('Close')} onClick={kit.closeOverlay} data-initial-focus />
       </header>
-      <img src={url} alt="Attachment" />
+      <img src={url} alt={kit.t('Attachment')} />
     </Modal>
   );
 }

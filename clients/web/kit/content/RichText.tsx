@@ -1,6 +1,7 @@
 // Renders a message's text: Markdown tokens become elements, and mentions are highlighted.
 import { type CSSProperties, createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
-import { usePerson, useTag } from '../people/person.ts';
+import { type Kit, useKit } from '../kit.ts';
+import { handleOf, usePerson, useTag } from '../people/person.ts';
 import { parse, type Token } from './markdown.ts';
 import { EVERYONE, isEveryone, literalsIn, matchNames } from './mentions.ts';
 
@@ -20,6 +21,7 @@ interface Props {
 }
 
 export function RichText({ text, isPlain, mentions, onMention }: Props): ReactElement {
+  const kit = useKit();
   const [isExpanded, setExpanded] = useState(false);
   const collapsed = useMemo(() => text.slice(0, COLLAPSED_CHARS).split('\n', COLLAPSED_LINES).join('\n'), [text]);
   const shown = isExpanded || collapsed === text ? text : `${collapsed}…`;
@@ -28,10 +30,10 @@ export function RichText({ text, isPlain, mentions, onMention }: Props): ReactEl
   const prose = (run: string): ReactNode => highlight(run, names, onMention);
   return (
     <div className={ONLY_EMOJI.test(collapsed) ? 'text jumbo' : 'text'}>
-      {tokens ? toNodes(tokens, prose) : <p dir="auto">{prose(shown)}</p>}
+      {tokens ? toNodes(kit, tokens, prose) : <p dir="auto">{prose(shown)}</p>}
       {collapsed !== text && (
         <button type="button" className="link" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
-          {isExpanded ? 'Show less' : 'Show more'}
+          {isExpanded ? kit.t('Show less') : kit.t('Show more')}
         </button>
       )}
     </div>
@@ -41,13 +43,13 @@ export function RichText({ text, isPlain, mentions, onMention }: Props): ReactEl
 const join = (nodes: ReactNode[]): ReactNode => createElement(Fragment, null, ...nodes);
 
 /** Builds the tree with a stack: tokens are a flat list of opening and closing marks. */
-function toNodes(tokens: Token[], prose: (run: string) => ReactNode): ReactNode {
+function toNodes(kit: Kit, tokens: Token[], prose: (run: string) => ReactNode): ReactNode {
   const root: ReactNode[] = [];
   const open: { token: Token; children: ReactNode[] }[] = [];
   const add = (node: ReactNode): unknown => (open.at(-1)?.children ?? root).push(node);
   for (const token of tokens) {
     const closed = token.nesting < 0 ? open.pop() : undefined;
-    if (closed) add(container(closed.token, closed.children));
+    if (closed) add(container(kit, closed.token, closed.children));
     else if (token.nesting > 0) open.push({ token, children: [] });
     else if (token.type === 'code_inline') add(<code>{token.content}</code>);
     else if (token.type === 'fence') add(<CodeBlock title={token.info.trim()} code={token.content} />);
@@ -56,8 +58,8 @@ function toNodes(tokens: Token[], prose: (run: string) => ReactNode): ReactNode 
   return join(root);
 }
 
-function container(token: Token, children: ReactNode[]): ReactNode {
-  if (token.tag === 'a') return link(token, children);
+function container(kit: Kit, token: Token, children: ReactNode[]): ReactNode {
+  if (token.tag === 'a') return link(kit, token, children);
   if (token.hidden || !TAGS.has(token.tag)) return join(children);
   // Only the outermost element of a text can have `dir="auto"`: it ignores descendants that have their own direction.
   const dir = token.block && token.level === 0 ? 'auto' : undefined;
@@ -71,9 +73,9 @@ function markerOf({ info, markup }: Token): CSSProperties | undefined {
 }
 
 /** A link with a text of its own also shows its real host. */
-function link(token: Token, children: ReactNode[]): ReactNode {
+function link(kit: Kit, token: Token, children: ReactNode[]): ReactNode {
   const href = String(token.attrGet('href'));
-  const isOwn = href.startsWith(`${location.origin}/#`);
+  const isOwn = kit.options.fillsPage && href.startsWith(`${location.origin}/#`);
   return (
     <a href={href} title={href} target={isOwn ? undefined : '_blank'} rel="noopener noreferrer">
       <bdi>{join(children)}</bdi>
@@ -94,10 +96,11 @@ function CodeBlock({ title, code }: { title: string; code: string }): ReactEleme
 
 /** Without a display name, it stays as it was typed. */
 function Mention({ user, typed: input, onClick }: { user: string; typed: string; onClick: (event: MouseEvent) => void }): ReactElement {
+  const kit = useKit();
   const person = usePerson(user);
   const tag = useTag(person);
   return (
-    <button type="button" className="mention" dir="auto" title={`@${user}`} onClick={onClick}>
+    <button type="button" className="mention" dir="auto" title={`@${handleOf(kit, user)}`} onClick={onClick}>
       {person.label === user ? input : `@${person.label}`}
       {tag && ` ${tag}`}
     </button>

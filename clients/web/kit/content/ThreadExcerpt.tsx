@@ -2,9 +2,10 @@
 import type { Entry } from '@throng/client';
 import { MessagesSquare } from 'lucide-react';
 import type { ReactElement } from 'react';
-import { routeToThread, type ThreadId } from '../../page/src/state/route.ts';
-import { plural, repliesOf } from '../format.ts';
+import { repliesOf } from '../format.ts';
+import { useKit } from '../kit.ts';
 import { useUserThread } from '../state/chat.ts';
+import { routeToThread, type ThreadId } from '../state/route.ts';
 import { Link } from '../ui/Link.tsx';
 import { Excerpt } from './Excerpt.tsx';
 
@@ -18,10 +19,17 @@ interface Props {
 
 /** A link to the thread's first unread reply. */
 export function ThreadExcerpt({ id, entry, channelLabel }: Props): ReactElement {
+  const kit = useKit();
   const thread = useUserThread(id);
   const { unread = 0, mentions = 0 } = thread ?? {};
   const to = routeToThread(thread ?? id);
-  const footer = [unread > 0 && `${unread} unread`, mentions > 0 && plural(mentions, 'mention'), entry && repliesOf(entry)].filter(Boolean).join(' · ');
+  const footer = [
+    unread > 0 && kit.t('{count} unread', { count: unread }),
+    mentions > 0 && kit.t('{count} mentions', { count: mentions }),
+    entry && repliesOf(kit, entry),
+  ]
+    .filter(Boolean)
+    .join(' · ');
   const isDeleted = entry?.hole === 'recalled' || entry?.hole === 'deleted';
   return (
     <div className="mentioned">
@@ -31,7 +39,7 @@ export function ThreadExcerpt({ id, entry, channelLabel }: Props): ReactElement 
         <Link className="excerpt" to={to}>
           <MessagesSquare size={20} />
           {channelLabel && <bdi className="where">{channelLabel}</bdi>}
-          <em className="gone">{isDeleted ? 'This message was deleted.' : 'This message is not available.'}</em>
+          <em className="gone">{isDeleted ? kit.t('This message was deleted.') : kit.t('This message is not available.')}</em>
           <span className="where">{footer}</span>
         </Link>
       )}

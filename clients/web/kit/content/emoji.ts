@@ -1,8 +1,15 @@
 // Finds emoji by name, short code and keyword.
+
+import type { TextKey } from '../strings.ts';
 import { editProse } from './markdown.ts';
 
-/** An entry of `emoji.json`. The keywords are separated by spaces. */
+/** An entry of the emoji table. The keywords are separated by spaces. */
 export type Emoji = [emoji: string, name: string, shortCodes?: string[], keywords?: string];
+
+export interface Category {
+  name: TextKey;
+  emoji: Emoji[];
+}
 
 const RESULTS_MAX = 160;
 /** Short codes in a row that are no part of a word, of a time such as `1:100:5`, or of a path such as `a::b::c`. */

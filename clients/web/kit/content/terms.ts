@@ -48,10 +48,9 @@ const isSingle = (char: string): boolean => SINGLE.test(char) || EMOJI.test(char
 let simplified = new Map<string, string>();
 
 /** The table is large, so only a query in Chinese loads it. If that fails, the matches in the other script stay unmarked. */
-export async function loadSimplified(query: string, signal: AbortSignal): Promise<void> {
+export async function loadSimplified(query: string, load: () => Promise<[string, string][]>): Promise<void> {
   if (simplified.size > 0 || !/\p{sc=Han}/u.test(query)) return;
-  const pairs = fetch('/simplified.json', { signal }).then((response) => response.json());
-  simplified = new Map(await pairs.catch(() => simplified));
+  simplified = new Map(await load().catch(() => simplified));
 }
 
 const simplify = (term: string): string => simplified.get(term) ?? term;

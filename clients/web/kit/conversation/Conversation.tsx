@@ -1,26 +1,24 @@
 // An open channel: header, log, composer and the side panel.
 import { isDirect, type Position, type ThrongError } from '@throng/client';
 import { useAudience, useChannelList, useClient, useSupports } from '@throng/client/react';
-import { AppWindow, ArrowLeft, UserPlus } from 'lucide-react';
+import { ArrowLeft, UserPlus } from 'lucide-react';
 import { type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import { hrefOf, leaveThread, navigate, route } from '../../page/src/state/route.ts';
-import { signedIn } from '../../page/src/state/session.ts';
-import { openSecondWindow } from '../../page/src/Welcome.tsx';
 import { dropHandlers } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
-import { describe, explainJoin, LOST_ACCESS } from '../errors.ts';
-import { plural } from '../format.ts';
+import { explainJoin, LOST_ACCESS } from '../errors.ts';
+import { useKit } from '../kit.ts';
 import { ReportsPanel } from '../moderation/Reports.tsx';
+import type { ConversationId } from '../options.ts';
 import { peerOf } from '../people/direct.ts';
 import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import { useChannel } from '../state/chat.ts';
-import { openOverlay } from '../ui/Overlay.tsx';
+import { isSameRoute } from '../state/route.ts';
+import { keyOf } from '../state/session.ts';
+import { Main } from '../ui/Box.tsx';
 import { isPanelCovering } from '../ui/Panel.tsx';
-import { showError } from '../ui/Toasts.tsx';
-import { useAccess } from './access.ts';
+import { type Access, useAccess } from './access.ts';
 import type { MessageScope } from './actions.ts';
 import { Header, type PanelName } from './Header.tsx';
 import { PinsPanel, ThreadsPanel } from './ListPanels.tsx';
@@ -31,23 +29,19 @@ import { ThreadPanel } from './ThreadPanel.tsx';
 
 const TYPISTS_SHOWN = 3;
 
-const firstView = route.get();
-const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNavigationTiming | undefined)?.type === 'reload';
-/** The address still names a message that the user may have scrolled away from long before the reload. */
-const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' && 'message' in firstView ? firstView.message : undefined;
-
 type Props = ConversationId & Record<'thread' | 'message', Position | undefined>;
 
 /** A search is `aside` while its panel would cover the hit that the user has opened. */
 type SearchView = 'open' | 'aside' | undefined;
 
 /** Render it with a `key` for the group: a search lasts while the user moves among the group's channels. */
-export function Conversation(props: Props): ReactElement {
+export function ConversationPane(props: Props): ReactElement {
+  const kit = useKit();
   const { channel, thread } = props;
   const [search, setSearch] = useState<SearchView>();
   const leave = (): void => setSearch((view) => view && 'aside');
   // biome-ignore lint/correctness/useExhaustiveDependencies: the panel must not cover a channel that was just opened
-  useLayoutEffect(() => void (!thread && isPanelCovering() && leave()), [channel]);
+  useLayoutEffect(() => void (!thread && isPanelCovering(kit) && leave()), [kit, channel]);
   return (
     <>
       <OpenChannel key={channel} {...props} search={search} setSearch={setSearch} />
@@ -64,16 +58,16 @@ function OpenChannel({
   search,
   setSearch,
 }: Props & { search: SearchView; setSearch: (view: SearchView) => void }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const conversation = useMemo(() => ({ group, channel }), [group, channel]);
   const { error } = useChannel(conversation);
   const access = useAccess(conversation);
-  const hasThreads = useSupports('ReadIndexed');
   // A thread covers the other panels, so that closing it returns to the list that has opened it.
   const [selectedPanel, setSelectedPanel] = useState<PanelName>();
   const panel = thread ? undefined : search === 'open' ? 'Search' : selectedPanel;
   const setPanel = (name: PanelName | undefined): void => {
-    if (thread) navigate(conversation);
+    if (thread) kit.navigate(conversation);
     setSelectedPanel(name === 'Search' ? undefined : name);
     setSearch(name === 'Search' ? 'open' : undefined);
   };
@@ -82,8 +76,8 @@ function OpenChannel({
   const row = client.list.get(group, channel);
   const wasListed = useRef(false);
   wasListed.current ||= row !== undefined;
-  const peer = peerOf(group, row);
-  const label = usePerson(peer ?? '').label || (peer === '' ? 'Direct chat' : `#${row?.title || channel}`);
+  const peer = peerOf(kit, group, row);
+  const label = usePerson(peer ?? '').label || (peer === '' ? kit.t('Direct chat') : `#${row?.title || channel}`);
 
   const reader = useReader(conversation, message, thread !== undefined);
 
@@ -92,22 +86,21 @@ function OpenChannel({
   useEffect(() => {
     // On a touch screen the keyboard would cover the messages.
     if (matchMedia('(pointer: coarse)').matches) return;
+    const isSelected = (): boolean => {
+      const view = kit.route.get();
+      return typeof view === 'object' && 'channel' in view && keyOf(view) === keyOf(conversation);
+    };
     // A thread has focused its own box, and a search keeps the focus on its hit.
-    if (!document.querySelector('.thread, .search :focus')) focusComposer();
+    if (kit.mayFocus && !kit.find('.thread, .search :focus') && isSelected()) focusComposer();
     // Choosing the channel that is open already leads to the box too.
-    return route.subscribe(() => location.hash === hrefOf(conversation) && focusComposer());
-  }, [focusComposer, conversation]);
+    return kit.route.subscribe(() => kit.mayFocus && isSameRoute(kit.route.get(), conversation) && focusComposer());
+  }, [kit, focusComposer, conversation]);
 
-  const { permissions, allowedReactions, restriction, refresh } = access;
-  const canPin = hasThreads && (isDirect(group) ? !restriction : permissions.includes('manage'));
-  const scope: MessageScope = useMemo(
-    () => ({ conversation, permissions, allowedReactions, canWrite: !restriction, hasThreads, canPin, focusComposer, refreshAccess: refresh }),
-    [conversation, permissions, allowedReactions, restriction, hasThreads, canPin, focusComposer, refresh],
-  );
+  const scope = useScope(conversation, access, focusComposer);
   const closePanel = (): void => setSelectedPanel(undefined);
   return (
     <>
-      <main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropHandlers(client, conversation)}>
+      <Main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropHandlers(kit, conversation)}>
         <Header scope={scope} row={row} label={label} panel={panel} setPanel={setPanel} />
         {!thread && toResults}
         {error ? (
@@ -128,7 +121,7 @@ function OpenChannel({
         )}
         <Composer conversation={conversation} access={access} label={label} textareaRef={textareaRef} onSent={() => reader.showEnd()} />
         <Audience conversation={conversation} showsViewers={peer === undefined} />
-      </main>
+      </Main>
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
       {panel === 'Reports' && <ReportsPanel scope={scope} onClose={closePanel} />}
       {panel === 'Threads' && <ThreadsPanel conversation={conversation} onClose={closePanel} />}
@@ -140,7 +133,7 @@ function OpenChannel({
           access={access}
           root={thread}
           linked={message?.seq}
-          onClose={() => leaveThread(conversation)}
+          onClose={() => kit.navigate(conversation, 'back')}
         >
           {toResults}
         </ThreadPanel>
@@ -149,54 +142,70 @@ function OpenChannel({
   );
 }
 
+export function useScope(conversation: ConversationId, access: Access, focusComposer: () => void): MessageScope {
+  const hasThreads = useSupports('ReadIndexed');
+  const { permissions, allowedReactions, restriction, refresh } = access;
+  const canPin = hasThreads && (isDirect(conversation.group) ? !restriction : permissions.includes('manage'));
+  return useMemo(
+    () => ({ conversation, permissions, allowedReactions, canWrite: !restriction, hasThreads, canPin, focusComposer, refreshAccess: refresh }),
+    [conversation, permissions, allowedReactions, restriction, hasThreads, canPin, focusComposer, refresh],
+  );
+}
+
 function BackToResults({ onClick }: { onClick: () => void }): ReactElement {
+  const kit = useKit();
   const button = useRef<HTMLButtonElement>(null);
   // The link that had the focus is gone, and only a thread takes it over.
-  useEffect(() => void (document.activeElement === document.body && button.current?.focus()), []);
+  useEffect(() => void (kit.mayFocus && document.activeElement === document.body && button.current?.focus()), [kit]);
   return (
     <button ref={button} type="button" className="link to-results" onClick={onClick}>
-      <ArrowLeft size={16} /> Back to results
+      <ArrowLeft size={16} /> {kit.t('Back to results')}
     </button>
   );
 }
 
 function useReader(conversation: ConversationId, message: Position | undefined, isInThread: boolean): Reader {
-  const client = useClient();
-  const [reader] = useState(() => new Reader(client, conversation));
+  const kit = useKit();
+  const [reader] = useState(() => new Reader(kit, conversation));
   useLayoutEffect(() => {
     // The log stays where it is beside a thread.
     if (isInThread) return;
     if (!message) reader.leaveMessage();
-    else if (message !== reloadedLink) void reader.showMessage(message);
+    else void reader.showMessage(message);
   }, [reader, message, isInThread]);
   useLayoutEffect(() => reader.watch(), [reader]);
   return reader;
 }
 
 function ChatIntro({ peer, label }: { peer: string; label: string }): ReactElement {
+  const kit = useKit();
   return (
     <div className="intro">
       <h2>{peer ? <Name user={peer} /> : label}</h2>
-      <p>This is the start of your direct chat.</p>
+      <p>{kit.t('This is the start of your direct chat.')}</p>
     </div>
   );
 }
 
 function Intro({ conversation, isPrivate, label }: { conversation: ConversationId; isPrivate: boolean; label: string }): ReactElement {
+  const kit = useKit();
+  const { startAction } = kit.options;
   return (
     <div className="intro">
       <h2>
-        <bdi>Welcome to {label}</bdi>
+        <bdi>{kit.t('Welcome to {name}', { name: label })}</bdi>
       </h2>
-      <p>This is the start of the channel. {isPrivate ? 'Only its members can see it.' : 'Each window of this app can be another user.'}</p>
-      {isPrivate && (
-        <button type="button" className="button" onClick={() => openOverlay(<AddMembers conversation={conversation} />)}>
-          <UserPlus size={16} /> Add people
+      <p>
+        {kit.t('This is the start of the channel.')} {isPrivate ? kit.t('Only its members can see it.') : startAction?.hint}
+      </p>
+      {isPrivate && kit.backend.changeAccess && (
+        <button type="button" className="button" onClick={() => kit.openOverlay(<AddMembers conversation={conversation} />)}>
+          <UserPlus size={16} /> {kit.t('Add people')}
         </button>
       )}
-      {!isPrivate && (
-        <button type="button" className="button" onClick={openSecondWindow}>
-          <AppWindow size={16} /> Open a second window
+      {!isPrivate && startAction && (
+        <button type="button" className="button" onClick={startAction.run}>
+          {startAction.icon && <startAction.icon size={16} />} {startAction.label}
         </button>
       )}
     </div>
@@ -205,26 +214,28 @@ function Intro({ conversation, isPrivate, label }: { conversation: ConversationI
 
 /** Takes the place of the log if the user cannot read the channel, as after a kick or a link to another group. */
 function AccessError({ scope, error, wasListed }: { scope: MessageScope; error: ThrongError; wasListed: boolean }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const { group, channel } = scope.conversation;
   const button = useRef<HTMLButtonElement>(null);
   // A user who is kicked while typing must not join by the next key.
   useEffect(() => {
-    if (!wasListed) button.current?.focus();
-  }, [wasListed]);
+    if (!wasListed && kit.mayFocus) button.current?.focus();
+  }, [kit, wasListed]);
   const join = async (): Promise<void> => {
-    await client.join(group).catch(explainJoin);
+    await client.join(group).catch((error) => explainJoin(kit, error));
     // A private channel does not return to the list, so only another attempt to open it renews the error.
     client.chat(group, channel, { hideReplies: true }).close();
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
-  if (isDirect(group)) return <p className="closed">This direct chat is not available to you.</p>;
+  const lost = wasListed && LOST_ACCESS[error.code];
+  if (isDirect(group)) return <p className="closed">{kit.t('This direct chat is not available to you.')}</p>;
   return (
     <div className="closed">
-      <p>{(wasListed && LOST_ACCESS[error.code]) || describe(error)}</p>
+      <p>{lost ? kit.t(lost) : kit.describe(error)}</p>
       {error.code === 'not_member' && (
-        <button ref={button} type="button" className="button primary" onClick={() => join().catch(showError)}>
-          Join <bdi>{group}</bdi>
+        <button ref={button} type="button" className="button primary" onClick={() => join().catch(kit.showError)}>
+          {kit.rich('Join {name}', { name: <bdi>{group}</bdi> })}
         </button>
       )}
     </div>
@@ -233,18 +244,18 @@ function AccessError({ scope, error, wasListed }: { scope: MessageScope; error: 
 
 /** The typists, as in "Ann, Bo and 12 others are typing", and the number of viewers. */
 function Audience({ conversation, showsViewers }: { conversation: ConversationId; showsViewers: boolean }): ReactElement {
+  const kit = useKit();
   const { typists, typing, viewers = 0 } = useAudience(conversation.group, conversation.channel);
   const named = typists.slice(0, typing > TYPISTS_SHOWN ? TYPISTS_SHOWN - 1 : TYPISTS_SHOWN);
   const others = typing - named.length;
   const parts: ReactNode[] = named.map((user) => <Name key={user} user={user} />);
-  if (others > 0) parts.push(named.length > 0 ? plural(others, 'other') : others > 1 ? `${others.toLocaleString()} people` : 'Someone');
+  if (others > 0)
+    parts.push(named.length > 0 ? kit.t('{count} others', { count: others }) : others > 1 ? kit.t('{count} people', { count: others }) : kit.t('Someone'));
+  const names = parts.flatMap((part, index) => [index > 0 && (index === parts.length - 1 ? kit.t(' and ') : kit.t(', ')), part]);
   return (
     <div className="audience">
-      <p className="typing">
-        {parts.flatMap((part, index) => [index > 0 && (index === parts.length - 1 ? ' and ' : ', '), part])}
-        {typing > 0 && (typing === 1 ? ' is typing…' : ' are typing…')}
-      </p>
-      {showsViewers && viewers > 1 && <p className="viewers">{viewers.toLocaleString()} viewing</p>}
+      <p className="typing">{typing > 0 && kit.rich(typing === 1 ? '{names} is typing…' : '{names} are typing…', { names })}</p>
+      {showsViewers && viewers > 1 && <p className="viewers">{kit.t('{count} viewing', { count: viewers })}</p>}
     </div>
   );
 }

@@ -2,9 +2,10 @@
 import type { RateLimit } from '@throng/client';
 import { useRateLimits } from '@throng/client/react';
 import { type ReactElement, useEffect, useReducer } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
 import { rateLimitTextOf } from '../errors.ts';
 import { countdownOf } from '../format.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 
 export const delaysSends = ({ kind }: RateLimit): boolean => ['slow_mode', 'message', 'mass_mention'].includes(kind);
 
@@ -16,17 +17,18 @@ interface Props {
 }
 
 export function Delay({ conversation, isNext, onCancel }: Props): ReactElement {
+  const kit = useKit();
   const limit = useRateLimits().find(
     (rateLimit) => rateLimit.group === conversation.group && rateLimit.channel === conversation.channel && delaysSends(rateLimit),
   );
   // The status element is always there, because screen readers announce only changes of one. The countdown is outside of it.
   return (
     <div className="delay">
-      <span role={isNext ? 'status' : undefined}>{limit && (isNext ? rateLimitTextOf(limit) : 'Waiting for the previous message.')}</span>
+      <span role={isNext ? 'status' : undefined}>{limit && (isNext ? rateLimitTextOf(kit, limit) : kit.t('Waiting for the previous message.'))}</span>
       {limit && isNext && <Countdown until={limit.until} />}
       {limit && (
         <button type="button" className="link" onClick={onCancel}>
-          Cancel
+          {kit.t('Cancel')}
         </button>
       )}
     </div>
@@ -34,6 +36,7 @@ export function Delay({ conversation, isNext, onCancel }: Props): ReactElement {
 }
 
 function Countdown({ until }: Pick<RateLimit, 'until'>): ReactElement {
+  const kit = useKit();
   const [, tick] = useReducer((ticks: number) => ticks + 1, 0);
   const remainingMs = until.getTime() - Date.now();
   useEffect(() => {
@@ -41,5 +44,5 @@ function Countdown({ until }: Pick<RateLimit, 'until'>): ReactElement {
     const timer = setTimeout(tick, remainingMs % 1_000 || 1_000);
     return () => clearTimeout(timer);
   });
-  return <span role="timer">{remainingMs > 0 ? `Sending in ${countdownOf(remainingMs)}` : 'Sending…'}</span>;
+  return <span role="timer">{remainingMs > 0 ? kit.t('Sending in {time}', { time: countdownOf(remainingMs) }) : kit.t('Sending…')}</span>;
 }

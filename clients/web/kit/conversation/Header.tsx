@@ -3,25 +3,24 @@ import type { Listed } from '@throng/client';
 import { useChannelProfile, useClient, useSupports } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, MessagesSquare, Pencil, Pin, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement, ReactNode } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import { goHome } from '../../page/src/state/route.ts';
-import { useEntry } from '../../page/src/state/session.ts';
 import { TOPIC_CHARS_MAX } from '../format.ts';
+import { useKit } from '../kit.ts';
 import { moderationActions } from '../moderation/Settings.tsx';
 import { describeLevel, isMuted, isMutedByChoice, levelOf, untilOf } from '../notifications/levels.ts';
 import { localMutes, unmute } from '../notifications/mutes.ts';
+import type { ConversationId } from '../options.ts';
 import { blockedUsers, ERASED_USER, peerOf } from '../people/direct.ts';
 import { notifyMemberChange, useMemberCount } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
 import { channelActions, openChannelLevel } from '../sidebar/channelActions.ts';
 import { useIsMuted } from '../state/muted.ts';
+import { useEntry } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { Field, FormDialog } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
-import { Dialog, openOverlay } from '../ui/Overlay.tsx';
-import { showError } from '../ui/Toasts.tsx';
+import { Dialog } from '../ui/Overlay.tsx';
 
 export type PanelName = 'Members' | 'Search' | 'Reports' | 'Threads' | 'Pinned messages';
 
@@ -41,12 +40,12 @@ interface Props {
 }
 
 export function Header({ scope, row, label, panel, setPanel }: Props): ReactElement {
+  const kit = useKit();
   const { conversation, permissions } = scope;
-  const client = useClient();
   const topic = useChannelProfile(conversation.group, conversation.channel).data?.topic ?? '';
-  const peer = peerOf(conversation.group, row);
+  const peer = peerOf(kit, conversation.group, row);
   const isChat = peer !== undefined;
-  const isBlocked = useStore(blockedUsers).includes(peer ?? '');
+  const isBlocked = useStore(blockedUsers(kit)).includes(peer ?? '');
   const count = useMemberCount(conversation.group, row?.private === false && !isChat && permissions.includes('list_members'));
   const mayManage = !useIsMuted(conversation.group) && permissions.includes('manage');
   const lists = useSupports('ReadIndexed') && row ? LISTS : [];
@@ -55,41 +54,46 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
     'aria-pressed': panel === name,
     onClick: () => {
       // The header and the panel then count at the same moments.
-      if (name === 'Members') notifyMemberChange();
+      if (name === 'Members') notifyMemberChange(kit);
       setPanel(panel === name ? undefined : name);
     },
   });
   const more = (event: MouseEvent): void => {
-    const editTopic = { label: 'Edit topic', icon: Pencil, run: () => openOverlay(<TopicDialog conversation={conversation} topic={topic} />) };
+    const editTopic = { label: kit.t('Edit topic'), icon: Pencil, run: () => kit.openOverlay(<TopicDialog conversation={conversation} topic={topic} />) };
     const showTopic = {
-      label: 'Show topic',
+      label: kit.t('Show topic'),
       icon: Info,
       run: () =>
-        openOverlay(
-          <Dialog title="Topic">
+        kit.openOverlay(
+          <Dialog title={kit.t('Topic')}>
             <p dir="auto">{topic}</p>
           </Dialog>,
         ),
     };
     if (row)
-      openMenu(anchorOf(event), 'Channel actions', [
+      openMenu(kit, anchorOf(event), kit.t('Channel actions'), [
         topic !== '' && showTopic,
         mayManage && editTopic,
-        ...lists.map((list) => ({ ...list, run: () => setPanel(list.label) })),
-        ...channelActions(client, row),
-        ...moderationActions(client, scope, mayManage, () => setPanel('Reports')),
+        ...lists.map((list) => ({ icon: list.icon, label: kit.t(list.label), run: () => setPanel(list.label) })),
+        ...channelActions(kit, row),
+        ...moderationActions(kit, scope, mayManage, () => setPanel('Reports')),
       ]);
   };
   return (
     <header className="bar">
-      <IconButton icon={ArrowLeft} label="Back" className="back" onClick={goHome} />
+      <IconButton icon={ArrowLeft} label={kit.t('Back')} className="back" onClick={kit.goHome} />
       {isChat ? <Avatar user={peer} /> : <Icon size={18} />}
       <div className="heading">
         <h1>{peer ? <Name user={peer} /> : <bdi>{isChat ? label : row?.title || conversation.channel}</bdi>}</h1>
         {peer && peer !== ERASED_USER && (
           <p>
-            @<bdi>{peer}</bdi>
-            {isBlocked && ' · blocked'}
+            {kit.options.showUserNames && (
+              <>
+                @<bdi>{peer}</bdi>
+                {isBlocked && ' · '}
+              </>
+            )}
+            {isBlocked && kit.t('blocked')}
           </p>
         )}
         {!isChat && (
@@ -102,38 +106,49 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
       </div>
       {row && <MutedButton row={row} />}
       {lists.map((list) => (
-        <IconButton key={list.label} className="roomy" {...list} {...toggle(list.label)} />
+        <IconButton key={list.label} className="roomy" icon={list.icon} label={kit.t(list.label)} {...toggle(list.label)} />
       ))}
       {row && !isChat && (
-        <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
+        <button type="button" className="icon-button" title={kit.t('Members')} {...toggle('Members')}>
           <Users size={18} />
-          <span className="visually-hidden">Members</span>
-          {count !== undefined && <span className="count">{count.toLocaleString()}</span>}
+          <span className="visually-hidden">{kit.t('Members')}</span>
+          {count !== undefined && <span className="count">{count.toLocaleString(kit.options.locale)}</span>}
         </button>
       )}
-      {row && <IconButton icon={Search} label="Search" {...toggle('Search')} />}
-      {row && <IconButton icon={Ellipsis} label="Channel actions" aria-haspopup="menu" onClick={more} />}
+      {row && <IconButton icon={Search} label={kit.t('Search')} className="open-search" {...toggle('Search')} />}
+      {row && <IconButton icon={Ellipsis} label={kit.t('Channel actions')} aria-haspopup="menu" onClick={more} />}
     </header>
   );
 }
 
 function MutedButton({ row }: { row: Listed }): ReactNode {
-  const client = useClient();
-  useEntry(localMutes, row);
-  if (isMutedByChoice(row))
-    return <IconButton icon={BellOff} label={`Muted${untilOf(levelOf(row))}; unmute`} onClick={() => unmute(client, row).catch(showError)} />;
-  return isMuted(row) && <IconButton icon={BellOff} label={`Notifications: ${describeLevel(row)}`} onClick={() => openChannelLevel(row)} />;
+  const kit = useKit();
+  useEntry(localMutes(kit), row);
+  if (isMutedByChoice(kit, row))
+    return (
+      <IconButton
+        icon={BellOff}
+        label={kit.t('Muted{until}; unmute', { until: untilOf(kit, levelOf(kit, row)) })}
+        onClick={() => unmute(kit, row).catch(kit.showError)}
+      />
+    );
+  return (
+    isMuted(kit, row) && (
+      <IconButton icon={BellOff} label={kit.t('Notifications: {level}', { level: describeLevel(kit, row) })} onClick={() => openChannelLevel(kit, row)} />
+    )
+  );
 }
 
 function TopicDialog({ conversation, topic }: { conversation: ConversationId; topic: string }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   return (
     <FormDialog
-      title="Edit topic"
-      action="Save"
+      title={kit.t('Edit topic')}
+      action={kit.t('Save')}
       submit={(fields) => client.setChannelProfile(conversation.group, conversation.channel, { topic: fields('topic').trim() })}
     >
-      <Field label="Topic" name="topic" defaultValue={topic} maxLength={TOPIC_CHARS_MAX} />
+      <Field label={kit.t('Topic')} name="topic" defaultValue={topic} maxLength={TOPIC_CHARS_MAX} />
     </FormDialog>
   );
 }

@@ -3,10 +3,10 @@ import type { Entry } from '@throng/client';
 import { useClient, usePins } from '@throng/client/react';
 import { PinOff } from 'lucide-react';
 import { type ReactElement, useCallback, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
 import { Excerpt } from '../content/Excerpt.tsx';
 import { ThreadExcerpt } from '../content/ThreadExcerpt.tsx';
-import { describe } from '../errors.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { useChannel } from '../state/chat.ts';
 import { withoutHidden } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
@@ -21,6 +21,7 @@ const REREAD_EVERY_MS = 3_000;
 
 /** The list is read again when the log grows, as by a reply or a removal, and when the user hides a message. */
 export function ThreadsPanel({ conversation, onClose }: { conversation: ConversationId; onClose: () => void }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const [limit, setLimit] = useState(PAGE_SIZE);
   const { channel, messages } = useChannel(conversation);
@@ -38,18 +39,19 @@ export function ThreadsPanel({ conversation, onClose }: { conversation: Conversa
   }, [client, conversation, limit, version]);
   const { data, error } = useLoad(load);
   return (
-    <Panel title="Threads" onClose={onClose}>
+    <Panel title={kit.t('Threads')} onClose={onClose}>
       <div className="results">
         {data?.roots.map((entry) => (
           <ThreadExcerpt key={entry.seq} id={{ ...conversation, root: entry.position }} entry={entry} />
         ))}
         {data?.hasMore && (
           <button type="button" className="button" onClick={() => setLimit(limit + PAGE_SIZE)}>
-            Show more
+            {kit.t('Show more')}
           </button>
         )}
         <p className="empty" role="status">
-          {error ?? (data ? data.roots.length === 0 && 'There are no threads yet. Choose “Reply in thread” on a message to start one.' : 'Loading…')}
+          {error ??
+            (data ? data.roots.length === 0 && kit.t('There are no threads yet. Choose “Reply in thread” on a message to start one.') : kit.t('Loading…'))}
         </p>
       </div>
     </Panel>
@@ -57,30 +59,34 @@ export function ThreadsPanel({ conversation, onClose }: { conversation: Conversa
 }
 
 export function PinsPanel({ scope, onClose }: { scope: MessageScope; onClose: () => void }): ReactElement {
-  const client = useClient();
+  const kit = useKit();
   const { conversation } = scope;
   const { messages, isLoading, error } = usePins(conversation.group, conversation.channel);
   return (
-    <Panel title="Pinned messages" onClose={onClose}>
-      <div className="results" onClickCapture={closeAfterLink(onClose)}>
+    <Panel title={kit.t('Pinned messages')} onClose={onClose}>
+      <div className="results" onClickCapture={closeAfterLink(kit, onClose)}>
         {messages.map((entry) => (
           <div key={entry.seq} className="pin">
             <Excerpt conversation={conversation} entry={entry} />
             {scope.canPin && (
               <IconButton
                 icon={PinOff}
-                label="Unpin message"
+                label={kit.t('Unpin message')}
                 onClick={({ currentTarget }) => {
                   // The button is about to disappear.
                   currentTarget.closest<HTMLElement>('.panel')?.focus();
-                  setPinned(client, conversation, entry, false);
+                  setPinned(kit, conversation, entry, false);
                 }}
               />
             )}
           </div>
         ))}
         <p className="empty" role="status">
-          {error ? describe(error) : isLoading ? 'Loading…' : messages.length === 0 && `No message is pinned.${scope.canPin ? ' Pin one from its menu.' : ''}`}
+          {error
+            ? kit.describe(error)
+            : isLoading
+              ? kit.t('Loading…')
+              : messages.length === 0 && (scope.canPin ? kit.t('No message is pinned. Pin one from its menu.') : kit.t('No message is pinned.'))}
         </p>
       </div>
     </Panel>

@@ -1,6 +1,6 @@
 // The messages of a channel, as a virtual list.
 import { type Channel, type Entry, type Gap, isDirect } from '@throng/client';
-import { useChannelList, useClient, useReceipts, useSupports } from '@throng/client/react';
+import { useChannelList, useClient, useProfile, useReceipts, useSupports } from '@throng/client/react';
 import { ArrowDown } from 'lucide-react';
 import {
   type DOMAttributes,
@@ -15,11 +15,12 @@ import {
   useState,
 } from 'react';
 import { flushSync } from 'react-dom';
-import type { ConversationId } from '../../page/src/site.ts';
-import { useEntry } from '../../page/src/state/session.ts';
-import { summaryOf } from '../content/Excerpt.tsx';
-import { dayOf, plural } from '../format.ts';
+import { summaryOf, useLabelled } from '../content/Excerpt.tsx';
+import { dayOf } from '../format.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { useChannel } from '../state/chat.ts';
+import { useEntry } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { countsOf, isCounted, localReads } from '../state/unread.ts';
 import { ErrorBoundary } from '../ui/ErrorBoundary.tsx';
@@ -40,6 +41,7 @@ interface Props {
 }
 
 export function Log({ scope, reader, linked, intro }: Props): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const chat = useChannel(scope.conversation);
   const { target, unreadLine, hold } = useStore(reader.state);
@@ -62,12 +64,16 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
 
   const tickOf = useTicks(scope.conversation);
   const render = (row: Row, start: number): ReactNode => {
-    if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
+    if (row.kind === 'day') return <div className="day">{dayOf(kit, row.time)}</div>;
     if (row.kind === 'skip') {
       return (
         <div className="day skipped">
-          <button type="button" title="Load them" onClick={() => reader.showSkipped((row.gaps[0] as Gap).from, start - (scroller.current?.scrollTop ?? 0))}>
-            {plural(row.count, 'message')} skipped
+          <button
+            type="button"
+            title={kit.t('Load them')}
+            onClick={() => reader.showSkipped((row.gaps[0] as Gap).from, start - (scroller.current?.scrollTop ?? 0))}
+          >
+            {kit.t('{count} messages skipped', { count: row.count })}
           </button>
         </div>
       );
@@ -94,7 +100,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
         ref={scroller}
         className={target ? 'log' : 'log placing'}
         role="log"
-        aria-label="Messages"
+        aria-label={kit.t('Messages')}
         aria-live="off"
         // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages
         tabIndex={0}
@@ -108,8 +114,8 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
           </div>
           {list.getVirtualItems().map(({ key, index, start }) => (
             <div key={key} ref={list.measureElement} className="item" data-index={index} style={{ top: start }}>
-              {index === firstNew && <div className="unread">New</div>}
-              <ErrorBoundary fallback={<p className="empty">This message cannot be shown.</p>}>{render(rows[index] as Row, start)}</ErrorBoundary>
+              {index === firstNew && <div className="unread">{kit.t('New')}</div>}
+              <ErrorBoundary fallback={<p className="empty">{kit.t('This message cannot be shown.')}</p>}>{render(rows[index] as Row, start)}</ErrorBoundary>
             </div>
           ))}
         </div>
@@ -165,11 +171,12 @@ function keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reade
 
 /** The controls that float over the log: to the first unread message, and to the newest one. */
 function Shortcuts({ scope, reader, isAtEnd, isHeld }: { scope: MessageScope; reader: Reader; isAtEnd: boolean; isHeld: boolean }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   useChannelList();
-  useEntry(localReads, scope.conversation);
+  useEntry(localReads(kit), scope.conversation);
   const row = client.list.get(scope.conversation.group, scope.conversation.channel);
-  const unread = row ? countsOf(row).unread : 0;
+  const unread = row ? countsOf(kit, row).unread : 0;
   const thenFocus = (action: () => void) => (): void => {
     action();
     scope.focusComposer();
@@ -179,17 +186,17 @@ function Shortcuts({ scope, reader, isAtEnd, isHeld }: { scope: MessageScope; re
       {isHeld && unread > 0 && (
         <div className="unread-bar">
           <button type="button" onClick={thenFocus(() => reader.showUnread())}>
-            {plural(unread, 'unread message')}
+            {kit.t('{count} unread messages', { count: unread })}
           </button>
           <button type="button" onClick={thenFocus(() => reader.readAll())}>
-            Mark read
+            {kit.t('Mark read')}
           </button>
         </div>
       )}
       {!isAtEnd && (
         <button type="button" className="jump" onClick={thenFocus(() => reader.showEnd())}>
           <ArrowDown size={16} />
-          {unread > 0 && !isHeld ? plural(unread, 'new message') : 'Jump to latest'}
+          {unread > 0 && !isHeld ? kit.t('{count} new messages', { count: unread }) : kit.t('Jump to latest')}
         </button>
       )}
     </>
@@ -207,7 +214,15 @@ function Announcer({ channel, last }: { channel: Channel; last: Entry | undefine
   }, [last?.seq]);
   return (
     <div className="visually-hidden" aria-live="polite" aria-atomic>
-      {announced && channel.timeline.get(announced.seq)?.hole === 'none' && `${announced.sender}: ${summaryOf(announced)}`}
+      {announced && channel.timeline.get(announced.seq)?.hole === 'none' && <Announcement entry={announced} />}
     </div>
   );
+}
+
+/** It waits for the sender's name, because a screen reader would repeat a text that changes. */
+function Announcement({ entry }: { entry: Entry }): ReactNode {
+  const kit = useKit();
+  const { data, isLoading } = useProfile(entry.senderNumber === 0n ? '' : entry.sender);
+  const summary = useLabelled(summaryOf(kit, entry), entry);
+  return (data || !isLoading) && `${data?.displayName.trim() || entry.sender}: ${summary}`;
 }

@@ -1,13 +1,11 @@
 // One message in the log, stored or pending.
 
-import { type Attachment, type Entry, isDirect, type Outgoing, type Position, type ShownReaction, text } from '@throng/client';
+import { type Attachment, type Entry, isDirect, type Outgoing, type ShownReaction, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Check, CheckCheck, Clock, CornerUpRight, Ellipsis, MessagesSquare, SmilePlus } from 'lucide-react';
-import { type MouseEvent, memo, type ReactElement } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import { routeTo, routeToThread } from '../../page/src/state/route.ts';
-import { signedIn } from '../../page/src/state/session.ts';
+import { type MouseEvent, memo, type ReactElement, useId } from 'react';
 import { restoreText } from '../composer/drafts.ts';
+import { withDisplayNames } from '../composer/picks.ts';
 import { reattach } from '../composer/uploads.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { isMarkdown, isText, QuotedMessage, Sender } from '../content/Excerpt.tsx';
@@ -17,14 +15,17 @@ import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
 import { errorTextFor, rejectionOf, SEND_ERROR_TEXTS } from '../errors.ts';
 import { briefTimeOf, fullTimeOf, repliesOf, timeOf } from '../format.ts';
-import { Avatar, Name } from '../people/Name.tsx';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
+import { Avatar, Name, Tile } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
+import { hueOf, usePerson } from '../people/person.ts';
 import { useUserThread } from '../state/chat.ts';
+import { routeTo, routeToThread } from '../state/route.ts';
+import { Slot } from '../ui/Box.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
-import { showError } from '../ui/Toasts.tsx';
 import { allActions, type MessageScope, mainActions } from './actions.ts';
 import { Delay } from './Delay.tsx';
 import { explainReaction, Reactions } from './Reactions.tsx';
@@ -50,6 +51,7 @@ interface Props {
 }
 
 export const Message = memo(function Message({ entry, reactions, original, isContinued, isRun, isTarget, tick, scope }: Props): ReactElement {
+  const kit = useKit();
   const { user } = useClient();
   const { quote, mentions, time, annotations } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
@@ -57,17 +59,18 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
   // The cluster adds a root's author to the mentions of every reply, which would highlight the whole thread.
   const isMentioned = mentions.users.includes(user) && (!root || entry.text.includes(`@${user}`));
   const classes = { message: true, continued: isContinued && !isGone, target: isTarget, highlighted: mentions.all || isMentioned };
-  // A root is in the log and in its panel at once.
-  const contentId = `content-${entry.seq}${root ? '-thread' : ''}`;
+  const contentId = useId();
+  const { label } = usePerson(isApp ? '' : entry.sender);
+  const sender = isApp ? kit.t('{name} (app)', { name: entry.sender }) : label;
   const quoted = { group: scope.conversation.group, channel: quote?.channel ?? scope.conversation.channel };
   const Tick = tick === 'Read' ? CheckCheck : Check;
   const clock = (
-    <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
+    <time dateTime={time.toISOString()} title={fullTimeOf(kit, time)}>
       {/* A thread has no lines between its days. */}
-      {root ? briefTimeOf(time) : timeOf(time)}
+      {root ? briefTimeOf(kit, time) : timeOf(kit, time)}
     </time>
   );
-  const openSender = (event: MouseEvent): void => openPerson(anchorOf(event), entry.sender, scope);
+  const openSender = (event: MouseEvent): void => openPerson(kit, anchorOf(event), entry.sender, scope);
   return (
     <article
       className={Object.entries(classes)
@@ -75,7 +78,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         .join(' ')}
       data-seq={entry.seq}
       tabIndex={-1}
-      aria-label={`${isGone ? 'Deleted' : entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
+      aria-label={`${isGone ? kit.t('Deleted') : sender}, ${timeOf(kit, time)}`}
       aria-describedby={contentId}
     >
       {quote && !isGone && (quote.channel || quote.seq !== root?.seq) && (
@@ -85,7 +88,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         </Link>
       )}
       <div className="gutter">
-        {isGone ? null : isContinued ? clock : isApp ? <img className="avatar" src="/icon.svg" alt="" /> : <Avatar user={entry.sender} />}
+        {isGone ? null : isContinued ? clock : isApp ? <Tile text={entry.sender} hue={hueOf(entry.sender)} /> : <Avatar user={entry.sender} />}
       </div>
       {!isContinued && !isGone && (
         <header className="byline">
@@ -93,19 +96,19 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
             <Sender entry={entry} />
           </button>
           {clock}
-          {entry.targets.length > 0 && <small className="label">Only visible to some members</small>}
-          {entry.annotations?.pinnedMs && <small className="label">Pinned</small>}
+          {entry.targets.length > 0 && <small className="label">{kit.t('Only visible to some members')}</small>}
+          {entry.annotations?.pinnedMs && <small className="label">{kit.t('Pinned')}</small>}
         </header>
       )}
       <div className="content" id={contentId}>
         {isGone ? (
-          <em className="gone">{isRun ? 'Several messages were deleted.' : 'This message was deleted.'}</em>
+          <em className="gone">{isRun ? kit.t('Several messages were deleted.') : kit.t('This message was deleted.')}</em>
         ) : (
-          <Content {...entry} attachments={entry.annotations?.attachments} scope={scope} />
+          <Content {...entry} entry={entry} attachments={entry.annotations?.attachments} scope={scope} />
         )}
-        {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
+        {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">{kit.t('(edited)')}</small>}
         {tick && !isGone && (
-          <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
+          <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={kit.t(tick)} title={kit.t(tick)}>
             <Tick size={14} />
           </span>
         )}
@@ -119,14 +122,15 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
 
 /** Leads from a root to its replies, or from a reply that is also in the channel to its thread. */
 function ThreadLink({ entry, conversation }: { entry: Entry; conversation: ConversationId }): ReactElement {
-  const replies = repliesOf(entry);
+  const kit = useKit();
+  const replies = repliesOf(kit, entry);
   const id = { ...conversation, root: entry.position };
   const thread = useUserThread(id);
   return (
     <Link className="thread-link link" to={replies ? routeToThread(thread ?? id) : routeTo(conversation, entry)}>
       <MessagesSquare size={14} />
-      {replies ?? 'View thread'}
-      {thread?.firstUnread && <b className="pill">{thread.unread} unread</b>}
+      {replies ?? kit.t('View thread')}
+      {thread?.firstUnread && <b className="pill">{kit.t('{count} unread', { count: thread.unread })}</b>}
     </Link>
   );
 }
@@ -134,14 +138,17 @@ function ThreadLink({ entry, conversation }: { entry: Entry; conversation: Conve
 type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & {
   mentions: { users: string[]; all: boolean };
   scope: MessageScope;
-  position?: Position;
+  /** `undefined` for a pending message. */
+  entry?: Entry;
   attachments: Attachment[] | undefined;
 };
 
 function Content(props: ContentProps): ReactElement {
-  const { body, text, contentType, mentions, scope, position, attachments } = props;
+  const kit = useKit();
+  const { body, text, contentType, mentions, scope, entry, attachments } = props;
+  const position = entry?.position;
   const open = (view: ReactElement): void =>
-    openOverlay(
+    kit.openOverlay(
       position ? (
         <WhileShown conversation={scope.conversation} seq={position.seq}>
           {view}
@@ -150,6 +157,15 @@ function Content(props: ContentProps): ReactElement {
         view
       ),
     );
+  const { renderers = {} } = kit.options;
+  const Renderer = Object.hasOwn(renderers, contentType) && renderers[contentType];
+  if (Renderer) {
+    return (
+      <Slot>
+        <Renderer {...scope.conversation} body={body} text={text} contentType={contentType} entry={entry} />
+      </Slot>
+    );
+  }
   if (attachments) {
     return (
       <Files attachments={attachments} source={position && { ...scope.conversation, position }} onOpen={open}>
@@ -158,27 +174,30 @@ function Content(props: ContentProps): ReactElement {
     );
   }
   if (isPicture(contentType)) return <Picture body={body} onOpen={open} />;
-  if (!isText(contentType)) return <em className="gone">This app cannot show messages of the type {contentType}.</em>;
-  return <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(anchorOf(event), user, scope)} />;
+  if (!isText(contentType)) return <em className="gone">{kit.t('This app cannot show messages of the type {type}.', { type: contentType })}</em>;
+  return (
+    <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(kit, anchorOf(event), user, scope)} />
+  );
 }
 
 function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const react = (emoji: string): void => {
-    client.addReaction(scope.conversation.group, scope.conversation.channel, entry.position, emoji).catch((error) => explainReaction(error, scope));
+    client.addReaction(scope.conversation.group, scope.conversation.channel, entry.position, emoji).catch((error) => explainReaction(kit, error, scope));
     // The toolbar is hidden by now, so the picker cannot return the focus to it.
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
   const canReact = scope.canWrite && scope.permissions.some((name) => name === 'react' || name === 'expand') && scope.allowedReactions?.length !== 0;
-  const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
+  const more = (anchor: DOMRect): void => openMenu(kit, anchor, kit.t('Message actions'), allActions(kit, entry, scope, anchor));
   return (
     <div className="tools-track">
       <div className="tools">
-        {canReact && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react, scope.allowedReactions)} />}
-        {mainActions(client, entry, scope).map(
-          (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
+        {canReact && <IconButton icon={SmilePlus} label={kit.t('Add reaction')} onClick={(event) => pickEmoji(kit, event, react, scope.allowedReactions)} />}
+        {mainActions(kit, entry, scope).map(
+          (action) => action && <IconButton key={action.label} icon={action.icon ?? Ellipsis} label={action.label} onClick={action.run} />,
         )}
-        <IconButton icon={Ellipsis} label="More" aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
+        <IconButton icon={Ellipsis} label={kit.t('More')} aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
       </div>
     </div>
   );
@@ -192,22 +211,25 @@ interface PendingProps {
   scope: MessageScope;
 }
 
-function reasonOf({ group, code, refused = '', attachments }: Outgoing): string {
-  if (attachments && code === 'target_unknown') return 'Its files have expired, or it replies to a message that is gone.';
-  if (code === 'rejected') return rejectionOf(refused);
-  return code === 'forbidden' && isDirect(group) ? 'You were blocked.' : (SEND_ERROR_TEXTS[code ?? ''] ?? errorTextFor(code));
+function reasonOf(kit: Kit, { group, code, refused = '', attachments }: Outgoing): string {
+  if (attachments && code === 'target_unknown') return kit.t('Its files have expired, or it replies to a message that is gone.');
+  if (code === 'rejected') return rejectionOf(kit, refused);
+  if (code === 'forbidden' && isDirect(group)) return kit.t('You were blocked.');
+  const specific = SEND_ERROR_TEXTS[code ?? ''];
+  return specific ? kit.t(specific) : errorTextFor(kit, code);
 }
 
 /** A message that the cluster has not stored yet, or has refused. */
 export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
+  const kit = useKit();
   const { outbox } = useClient();
   const { key, body, contentType, refused, code, quote, attachments } = message;
   // A reply that also goes to the channel waits in both places, but its text belongs to the thread.
   const origin = { ...scope.conversation, root: message.thread };
   const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
   const restore = (): void => {
-    restoreText(origin, text(body), quote);
-    reattach(origin, attachments ?? []);
+    restoreText(kit, origin, withDisplayNames(kit, origin.group, text(body), message.mentions), quote);
+    reattach(kit, origin, attachments ?? []);
   };
   const edit = (): void => {
     restore();
@@ -222,18 +244,18 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
     <article
       className={`message waiting${isContinued ? ' continued' : ''}${refused ? ' refused' : ''}`}
       tabIndex={-1}
-      aria-label={refused ? 'Not sent' : 'Sending'}
+      aria-label={refused ? kit.t('Not sent') : kit.t('Sending')}
     >
-      <div className="gutter">{!isContinued && <Avatar user={signedIn.get()} />}</div>
+      <div className="gutter">{!isContinued && <Avatar user={kit.user} />}</div>
       {!isContinued && (
         <header className="byline">
-          <Name user={signedIn.get()} />
+          <Name user={kit.user} />
         </header>
       )}
       <div className="content">
         <Content
           body={body}
-          text={isText(contentType) ? text(body) : ''}
+          text={isPicture(contentType) ? '' : text(body)}
           contentType={contentType}
           mentions={mentions}
           attachments={attachments}
@@ -242,25 +264,25 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
       </div>
       {!refused && (
         <small className="unsent">
-          <Clock size={12} /> Sending…
+          <Clock size={12} /> {kit.t('Sending…')}
         </small>
       )}
-      {!refused && <Delay conversation={scope.conversation} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
+      {!refused && <Delay conversation={scope.conversation} isNext={isNext} onCancel={() => cancel().catch(kit.showError)} />}
       {refused && (
         <div className="refusal" role="alert">
-          Not sent. {reasonOf(message)}
+          {kit.t('Not sent. {reason}', { reason: reasonOf(kit, message) })}
           {code !== 'message_too_large' && (
-            <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
-              Retry
+            <button type="button" className="link" onClick={() => outbox.again(key).catch(kit.showError)}>
+              {kit.t('Retry')}
             </button>
           )}
           {isText(contentType) && (
             <button type="button" className="link" onClick={edit}>
-              Edit
+              {kit.t('Edit')}
             </button>
           )}
           <button type="button" className="link" onClick={() => outbox.discard(key)}>
-            Delete
+            {kit.t('Delete')}
           </button>
         </div>
       )}

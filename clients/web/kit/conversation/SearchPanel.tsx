@@ -1,14 +1,25 @@
 // Searches a group or a direct chat. It stays mounted while the user visits hits, and so keeps its form and results.
 import { type Entry, isDirect, type SearchHit } from '@throng/client';
 import { useClient, useRateLimits } from '@throng/client/react';
-import { type ChangeEvent, type KeyboardEvent, type MouseEvent, type ReactElement, type ReactNode, useLayoutEffect, useMemo, useRef, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
+import {
+  type ChangeEvent,
+  type KeyboardEvent,
+  type MouseEvent,
+  type ReactElement,
+  type ReactNode,
+  useId,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+} from 'react';
 import { Excerpt } from '../content/Excerpt.tsx';
 import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
 import { rateLimitTextOf } from '../errors.ts';
-import { plural } from '../format.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { PROFILES_MAX } from '../people/directory.ts';
-import { shownUsers } from '../people/person.ts';
+import { handleOf, shownUsers } from '../people/person.ts';
 import { useChannel } from '../state/chat.ts';
 import { Field } from '../ui/Form.tsx';
 import { isComposing } from '../ui/keys.ts';
@@ -29,6 +40,7 @@ interface Props {
 }
 
 export function SearchPanel({ conversation, isShown, onClose, onLeave }: Props): ReactNode {
+  const kit = useKit();
   const [fields, setFields] = useState<Fields>({ ...NO_DETAILS, text: '', isHere: false, hasAttachment: false });
   const { isHere, hasDetails, ...form } = fields;
   const sender = form.sender.normalize().trim().replace(/^@/, '');
@@ -53,7 +65,7 @@ export function SearchPanel({ conversation, isShown, onClose, onLeave }: Props):
     resumeAt.current = undefined;
     onClose();
     // The button that opened the panel is gone after a visit to a hit.
-    requestAnimationFrame(() => document.activeElement === document.body && document.querySelector<HTMLElement>('main [aria-label=Search]')?.focus());
+    requestAnimationFrame(() => document.activeElement === document.body && kit.find('.open-search')?.focus());
   };
   const onKey = (event: KeyboardEvent): void => {
     if (isComposing(event) || (event.key !== 'Enter' && event.key !== 'ArrowDown')) return;
@@ -67,13 +79,13 @@ export function SearchPanel({ conversation, isShown, onClose, onLeave }: Props):
     if (index >= 0 || (event.target as Element).matches('button')) resumeAt.current = index < 0 ? links().length : index;
   };
   return (
-    <Panel title="Search" className="search" onClose={close}>
+    <Panel title={kit.t('Search')} className="search" onClose={close}>
       <div className="panel-tools">
         <input
           type="search"
           dir="auto"
-          aria-label="Search messages"
-          placeholder={isDirect(conversation.group) ? 'Search this chat' : 'Search this group'}
+          aria-label={kit.t('Search messages')}
+          placeholder={isDirect(conversation.group) ? kit.t('Search this chat') : kit.t('Search this group')}
           value={fields.text}
           onChange={(event) => edit({ text: event.currentTarget.value })}
           onKeyDown={onKey}
@@ -87,7 +99,7 @@ export function SearchPanel({ conversation, isShown, onClose, onLeave }: Props):
         <Hits conversation={conversation} hits={search.hits} text={fields.text} onLeave={onLeave} />
         {search.next && (
           <button type="button" className="button" aria-busy={search.isBusy} onClick={search.loadMore}>
-            Show more
+            {kit.t('Show more')}
           </button>
         )}
       </div>
@@ -96,6 +108,8 @@ export function SearchPanel({ conversation, isShown, onClose, onLeave }: Props):
 }
 
 function Filters({ fields, hasChannels, edit }: { fields: Fields; hasChannels: boolean; edit: (changed: Partial<Fields>) => void }): ReactElement {
+  const kit = useKit();
+  const listId = useId();
   const chip = (label: string, name: 'isHere' | 'hasAttachment' | 'hasDetails', reset = {}): ReactElement => (
     <button type="button" className="chip" aria-pressed={fields[name]} onClick={() => edit({ ...reset, [name]: !fields[name] })}>
       {label}
@@ -109,22 +123,22 @@ function Filters({ fields, hasChannels, edit }: { fields: Fields; hasChannels: b
   return (
     <>
       <div className="suggested">
-        {hasChannels && chip('This channel', 'isHere')}
-        {chip('Has a file', 'hasAttachment')}
-        {chip('Sender or date', 'hasDetails', NO_DETAILS)}
+        {hasChannels && chip(kit.t('This channel'), 'isHere')}
+        {chip(kit.t('Has a file'), 'hasAttachment')}
+        {chip(kit.t('Sender or date'), 'hasDetails', NO_DETAILS)}
       </div>
       {fields.hasDetails && (
         <div className="filters">
-          <Field label="Sender" list="senders" {...bind('sender')} />
-          <datalist id="senders">
-            {shownUsers(Boolean)
+          <Field label={kit.t('Sender')} list={listId} {...bind('sender')} />
+          <datalist id={listId}>
+            {shownUsers(kit, Boolean)
               .slice(0, PROFILES_MAX)
               .map((user) => (
-                <option key={user} value={user} />
+                <option key={user} value={handleOf(kit, user)} />
               ))}
           </datalist>
-          <Field label="From" type="date" max="9999-12-31" {...bind('from')} />
-          <Field label="To" type="date" max="9999-12-31" {...bind('to')} />
+          <Field label={kit.t('From')} type="date" max="9999-12-31" {...bind('from')} />
+          <Field label={kit.t('To')} type="date" max="9999-12-31" {...bind('to')} />
         </div>
       )}
     </>
@@ -132,27 +146,28 @@ function Filters({ fields, hasChannels, edit }: { fields: Fields; hasChannels: b
 }
 
 function Status({ search, text }: { search: Search; text: string }): ReactElement {
+  const kit = useKit();
   const { hits, next, missing, unindexed, hint, error, isBusy } = search;
   // The SDK waits for the limit, and then repeats the request.
   const limit = useRateLimits().find(({ kind }) => kind === 'search');
   const statusParts = [
-    hits.length > 0 ? `${next ? 'The newest ' : ''}${plural(hits.length, 'result')}.` : 'No results.',
-    hits.length === 0 && hasShortPrefix(`${text}*`) && `Type at least ${PREFIX_CHARS_MIN} characters to find the beginning of a word.`,
-    missing > 0 && 'A part of the server did not answer, so results may be missing.',
-    unindexed > 0 && `Indexing is in progress, with about ${plural(unindexed, 'message')} to go, so results may be missing.`,
+    hits.length > 0 ? kit.t(next ? 'The newest {count} results.' : '{count} results.', { count: hits.length }) : kit.t('No results.'),
+    hits.length === 0 && hasShortPrefix(`${text}*`) && kit.t('Type at least {count} characters to find the beginning of a word.', { count: PREFIX_CHARS_MIN }),
+    missing > 0 && kit.t('A part of the server did not answer, so results may be missing.'),
+    unindexed > 0 && kit.t('Indexing is in progress, with about {count} messages to go, so results may be missing.', { count: unindexed }),
   ];
   const retry = ({ currentTarget }: MouseEvent): void => {
     // The button may be about to disappear.
     currentTarget.closest<HTMLElement>('.panel')?.focus();
     search.retry();
   };
-  const waiting = limit ? `${rateLimitTextOf(limit)} Waiting…` : 'Searching…';
+  const waiting = limit ? kit.t('{reason} Waiting…', { reason: rateLimitTextOf(kit, limit) }) : kit.t('Searching…');
   return (
     <div>
       <p role="status">{hint ?? (isBusy && (limit || hits.length === 0) ? waiting : (error ?? statusParts.filter(Boolean).join(' ')))}</p>
       {(error || missing + unindexed > 0) && (
         <button type="button" className="link" aria-busy={isBusy} onClick={retry}>
-          Search again
+          {kit.t('Search again')}
         </button>
       )}
     </div>
@@ -160,6 +175,7 @@ function Status({ search, text }: { search: Search; text: string }): ReactElemen
 }
 
 function Hits({ conversation, hits, text, onLeave }: Pick<Props, 'conversation' | 'onLeave'> & { hits: SearchHit[]; text: string }): ReactElement {
+  const kit = useKit();
   const { list } = useClient();
   const { timeline } = useChannel(conversation).channel;
   const patterns = useMemo(() => patternsOf(asTyped(text)), [text]);
@@ -171,15 +187,15 @@ function Hits({ conversation, hits, text, onLeave }: Pick<Props, 'conversation' 
     return timeline.isCovered(seq) && !message.uncounted ? undefined : message;
   };
   return (
-    <ul aria-label="Results">
+    <ul aria-label={kit.t('Results')}>
       {hits.map((hit) => {
         const [entry, { channel }] = [current(hit), hit];
         if (entry?.hole !== 'none') return null;
         const isReply = entry.annotations?.threadRoot !== undefined;
-        const where = [!isDirect(conversation.group) && `#${list.get(conversation.group, channel)?.title || channel}`, isReply && 'In a thread'];
+        const where = [!isDirect(conversation.group) && `#${list.get(conversation.group, channel)?.title || channel}`, isReply && kit.t('In a thread')];
         return (
           // A thread covers the panel by itself, until it is closed.
-          <li key={`${channel}\n${entry.seq}`} onClickCapture={isReply ? undefined : closeAfterLink(onLeave)}>
+          <li key={`${channel}\n${entry.seq}`} onClickCapture={isReply ? undefined : closeAfterLink(kit, onLeave)}>
             <Excerpt conversation={{ ...conversation, channel }} entry={entry} patterns={patterns} footer={where.filter(Boolean).join(' · ')} />
           </li>
         );

@@ -2,17 +2,15 @@
 import type { Entry, Position } from '@throng/client';
 import { useClient, useSupports, useThread } from '@throng/client/react';
 import { type KeyboardEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
-import type { ThreadId } from '../../page/src/state/route.ts';
 import { dropHandlers } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
-import { describe } from '../errors.ts';
-import { plural } from '../format.ts';
+import { useKit } from '../kit.ts';
 import { useUserThread } from '../state/chat.ts';
+import type { ThreadId } from '../state/route.ts';
 import { withoutHidden } from '../state/unread.ts';
 import { ErrorBoundary } from '../ui/ErrorBoundary.tsx';
 import { moveFocus } from '../ui/Menu.tsx';
 import { Panel } from '../ui/Panel.tsx';
-import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 import type { Access } from './access.ts';
@@ -23,6 +21,8 @@ import { useThreadReading } from './useThreadReading.ts';
 
 /** A link loads this many replies on its way back to an older one. One that is older still is read alone. */
 const SEARCHED_MAX = 600;
+/** `container` keeps the host's page from scrolling too. */
+const IN_LIST = { block: 'nearest', container: 'nearest' } as const;
 const REREAD_EVERY_MS = 2_000;
 
 interface Props {
@@ -32,13 +32,14 @@ interface Props {
   root: Position;
   /** The seq of the reply that the address names. */
   linked: number | undefined;
-  onClose: () => void;
+  onClose: (() => void) | undefined;
   /** Shown above the thread. */
-  children: ReactNode;
+  children?: ReactNode;
 }
 
 /** Render it with a `key` for the root. */
 export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked, onClose, children }: Props): ReactElement {
+  const kit = useKit();
   const conversation = useMemo(() => ({ ...outer.conversation, root: { epoch, seq } }), [outer.conversation, epoch, seq]);
   const client = useClient();
   const channel = client.channel(conversation.group, conversation.channel);
@@ -47,7 +48,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const scroller = useRef<HTMLDivElement>(null);
   const focusComposer = useCallback(() => textareaRef.current?.focus(), []);
   const isRootGone = !isLoading && !error && root?.hole !== 'none';
-  const restriction = access.restriction ?? (isRootGone ? 'The first message of this thread is gone, so you cannot reply.' : undefined);
+  const restriction = access.restriction ?? (isRootGone ? kit.t('The first message of this thread is gone, so you cannot reply.') : undefined);
   const scope = useMemo(() => ({ ...outer, conversation, focusComposer }), [outer, conversation, focusComposer]);
 
   const first = messages[0]?.seq ?? 0;
@@ -66,7 +67,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   useEffect(() => void (mustSearch && loadOlder()), [mustSearch, first]);
   // Before the next frame, which would count the newest replies as read.
   useLayoutEffect(() => {
-    if (hasLinked) scroller.current?.querySelector(`[data-seq="${linked}"]`)?.scrollIntoView({ block: 'nearest' });
+    if (hasLinked) scroller.current?.querySelector(`[data-seq="${linked}"]`)?.scrollIntoView(IN_LIST);
   }, [hasLinked, linked]);
   const onScroll = useThreadReading(conversation, scroller, !isLoading && !mustSearch);
 
@@ -77,7 +78,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   };
   const render = (entry: Entry, index = 0, all: readonly Entry[] = []): ReactNode =>
     !(isRemoved(entry) && isRemoved(all[index + 1])) && (
-      <ErrorBoundary key={entry.seq} fallback={<p className="empty">This message cannot be shown.</p>}>
+      <ErrorBoundary key={entry.seq} fallback={<p className="empty">{kit.t('This message cannot be shown.')}</p>}>
         <Message
           entry={entry}
           reactions={channel.reactions(entry)}
@@ -92,26 +93,28 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const count = hasOlder ? Math.max(messages.length, root?.annotations?.replies?.count ?? 0) : messages.length;
   const next = outgoing.find(({ refused }) => !refused);
   return (
-    <Panel title="Thread" className="thread" hasAddress tools={<FollowButton id={conversation} root={root} />} onClose={onClose}>
+    <Panel title={kit.t('Thread')} className="thread" hasAddress tools={<FollowButton id={conversation} root={root} />} onClose={onClose}>
       {children}
       <div
         ref={scroller}
         className="replies"
         role="log"
-        aria-label="Replies"
+        aria-label={kit.t('Replies')}
         // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages
         tabIndex={0}
         onScroll={onScroll}
         onKeyDown={onKeyDown}
-        {...dropHandlers(client, conversation)}
+        {...dropHandlers(kit, conversation)}
       >
         <div>
           {root && render(root)}
-          <p className="day">{error ? describe(error) : isLoading ? 'Loading…' : count > 0 ? plural(count, 'reply', 'replies') : 'No replies yet'}</p>
+          <p className="day">
+            {error ? kit.describe(error) : isLoading ? kit.t('Loading…') : count > 0 ? kit.t('{count} replies', { count }) : kit.t('No replies yet')}
+          </p>
           {distant.map(render)}
           {hasOlder && (
             <button type="button" className="button" onClick={() => loadOlder()}>
-              Show earlier replies
+              {kit.t('Show earlier replies')}
             </button>
           )}
           {messages.map(render)}
@@ -123,7 +126,6 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
       <Composer
         conversation={conversation}
         access={{ ...access, restriction }}
-        label="thread"
         textareaRef={textareaRef}
         messages={messages}
         onSent={() => scroller.current?.scrollTo(0, 0)}
@@ -133,6 +135,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
 }
 
 function FollowButton({ id, root }: { id: ThreadId; root: Entry | undefined }): ReactNode {
+  const kit = useKit();
   const client = useClient();
   const listed = useUserThread(id)?.following;
   // The user's choice shows until the list has it. A thread without replies is not listed, and its author will follow it by default.
@@ -144,13 +147,13 @@ function FollowButton({ id, root }: { id: ThreadId; root: Entry | undefined }): 
     setChoice(!isFollowing);
     client[isFollowing ? 'unfollowThread' : 'followThread'](id.group, id.channel, id.root).catch((error) => {
       setChoice(undefined);
-      showError(error);
+      kit.showError(error);
     });
   };
   return (
     useSupports('UpdateThread') && (
       <button type="button" className="button" onClick={toggle}>
-        {isFollowing ? 'Unfollow' : 'Follow'}
+        {isFollowing ? kit.t('Unfollow') : kit.t('Follow')}
       </button>
     )
   );

@@ -2,9 +2,10 @@
 import { isDirect, type Permission, type Rights } from '@throng/client';
 import { useClient, useConnectionState } from '@throng/client/react';
 import { useCallback, useEffect, useRef, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
 import { errorTextFor } from '../errors.ts';
 import { deadlineOf } from '../format.ts';
+import { useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { useChannel } from '../state/chat.ts';
 import { isPageFocused, usePageFocus } from '../state/focus.ts';
 import { recordMute } from '../state/muted.ts';
@@ -25,6 +26,7 @@ export interface Access {
 }
 
 export function useAccess({ group, channel }: ConversationId): Access {
+  const kit = useKit();
   const client = useClient();
   const { error, outgoing } = useChannel({ group, channel });
   const isConnected = useConnectionState().is === 'open';
@@ -42,12 +44,12 @@ export function useAccess({ group, channel }: ConversationId): Access {
     // On a failure the last values stay; the cluster enforces the real ones.
     client.rights(group, reading.current).then(
       (fetched) => {
-        recordMute(group, fetched.mutedUntil);
+        recordMute(kit, group, fetched.mutedUntil);
         setRights((before) => (JSON.stringify(fetched) === JSON.stringify(before) ? before : fetched));
       },
       () => {},
     );
-  }, [client, group]);
+  }, [kit, client, group]);
   const refresh = useCallback(() => {
     readAt.current = 0;
     revalidate();
@@ -58,11 +60,11 @@ export function useAccess({ group, channel }: ConversationId): Access {
   }, [client, group, channel, revalidate]);
 
   let restriction: string | undefined;
-  if (error) restriction = errorTextFor(error.code);
-  else if (isArchived) restriction = errorTextFor('channel_archived');
-  else if (rights.mutedUntil) restriction = `A moderator has muted you until ${deadlineOf(rights.mutedUntil)}.`;
+  if (error) restriction = errorTextFor(kit, error.code);
+  else if (isArchived) restriction = errorTextFor(kit, 'channel_archived');
+  else if (rights.mutedUntil) restriction = kit.t('A moderator has muted you until {time}.', { time: deadlineOf(kit, rights.mutedUntil) });
   else if (!rights.permissions.includes('send'))
-    restriction = isDirect(group) ? 'This user has blocked you, so you cannot write here.' : 'You do not have permission to write in this group.';
+    restriction = isDirect(group) ? kit.t('This user has blocked you, so you cannot write here.') : kit.t('You do not have permission to write in this group.');
 
   const refusals = outgoing.filter(({ refused }) => refused).length;
   // biome-ignore lint/correctness/useExhaustiveDependencies: a refusal is a sign that the values are stale

@@ -1,11 +1,12 @@
 // The reader's position in one channel: where the log opens, and which messages count as read.
-import type { Channel, Client, Listed, Position } from '@throng/client';
-import { AppError, type ConversationId } from '../../page/src/site.ts';
-import { hrefOf, redirect, routeTo } from '../../page/src/state/route.ts';
-import { ChannelTable } from '../../page/src/state/session.ts';
+import type { Channel, Listed, Position } from '@throng/client';
+import { AppError } from '../errors.ts';
+import type { Kit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
+import { isSameRoute, routeTo } from '../state/route.ts';
+import { ChannelTable, perClient } from '../state/session.ts';
 import { Store } from '../state/store.ts';
 import { findUnreadStart, readOf, recordProgress } from '../state/unread.ts';
-import { showError } from '../ui/Toasts.tsx';
 
 const BOOKMARKS_MAX = 200;
 /** The room above a message that is scrolled to, which shows its context. */
@@ -22,7 +23,7 @@ export interface ScrollAnchor extends Position {
 type Bookmark = ScrollAnchor & { generation: number };
 
 /** Where the user left each channel, unless that was the end. */
-const bookmarks = new ChannelTable<Bookmark>(sessionStorage, 'spots', BOOKMARKS_MAX, { seq: 0, offset: 0 });
+const bookmarks = perClient((kit) => new ChannelTable<Bookmark>(kit, 'sessionStorage', 'spots', BOOKMARKS_MAX, { seq: 0, offset: 0 }));
 
 export interface ReaderState {
   /** The last scroll target. It is `undefined` until the list has the channel's read position, or is partial. */
@@ -52,14 +53,14 @@ export class Reader {
   private moves = 0;
 
   constructor(
-    private readonly client: Client,
+    private readonly kit: Kit,
     private readonly conversation: ConversationId,
   ) {
-    this.channel = client.channel(conversation.group, conversation.channel);
+    this.channel = kit.client.channel(conversation.group, conversation.channel);
   }
 
   private get row(): Listed | undefined {
-    const { list } = this.client;
+    const { list } = this.kit.client;
     const row = list.get(this.conversation.group, this.conversation.channel);
     // A placeholder has epoch 0, and no read position.
     return (list.isCurrent || list.isPartial) && !this.channel.error && row?.epoch ? row : undefined;
@@ -72,7 +73,7 @@ export class Reader {
   /** Follows the channel's row in the list, until the returned function is called. */
   watch(): () => void {
     this.sync();
-    const stops = [this.client.on('list', () => this.sync()), this.channel.on(() => this.sync())];
+    const stops = [this.kit.client.on('list', () => this.sync()), this.channel.on(() => this.sync())];
     return () => {
       for (const stop of stops) stop();
       this.report();
@@ -81,7 +82,7 @@ export class Reader {
 
   private sync(): void {
     const { row, base } = this;
-    const { isCurrent, isPartial } = this.client.list;
+    const { isCurrent, isPartial } = this.kit.client.list;
     if (!row && !base) {
       // An outage withholds the read position, so the log opens at its end.
       if (!isPartial || this.head === 0 || this.state.get().target) return;
@@ -103,14 +104,15 @@ export class Reader {
       // "Mark read" in a menu, or another device, ends the hold.
       if (row.read > this.read && this.state.get().hold === 'marked') this.update({ hold: undefined });
       this.read = Math.max(this.read, row.read);
-      if (readOf(row) > row.read) this.record(row, readOf(row));
+      if (readOf(this.kit, row) > row.read) this.record(row, readOf(this.kit, row));
     }
   }
 
   /** Sends the read position now, if the list lags behind it. The cluster then counts the rest. */
   private report(): void {
     const { row } = this;
-    if (row && readOf(row) > row.read) this.client.markRead(row.group, row.channel, { epoch: row.epoch, seq: readOf(row) }).catch(() => {});
+    if (row && readOf(this.kit, row) > row.read)
+      this.kit.client.markRead(row.group, row.channel, { epoch: row.epoch, seq: readOf(this.kit, row) }).catch(() => {});
   }
 
   /** Adopts the row's read position. A log that was placed without it stays where it is. */
@@ -118,7 +120,7 @@ export class Reader {
     this.startedAt = undefined;
     // A reload may have interrupted the report.
     this.report();
-    const read = await findUnreadStart(this.client, row);
+    const read = await findUnreadStart(this.kit, row);
     if (this.base?.epoch !== row.epoch) return;
     // A later generation has set its own position.
     if (this.base === row) {
@@ -126,7 +128,7 @@ export class Reader {
       this.update({ unreadLine: read < row.head ? read : undefined, hold: isPositioned ? 'jump' : undefined });
     }
     if (this.link) void this.showMessage(this.link);
-    else if (!isPositioned) this.resume(bookmarks.get(this.conversation));
+    else if (!isPositioned) this.resume(bookmarks(this.kit).get(this.conversation));
   }
 
   /** Goes to where the user was, or else to the first unread message or the end. */
@@ -165,19 +167,21 @@ export class Reader {
   async showMessage(link: Position): Promise<void> {
     this.link = this.startedAt === undefined && (this.base || !this.state.get().target) ? link : undefined;
     if (this.link) return;
-    this.origin ??= { anchor: bookmarks.get(this.conversation) };
+    this.origin ??= { anchor: bookmarks(this.kit).get(this.conversation) };
     const isInLog = link.epoch === this.epoch;
     await this.jump({ epoch: this.epoch, seq: isInLog ? link.seq : this.head, offset: CONTEXT_PX });
     if (this.channel.error) return;
     const loaded = isInLog ? this.channel.timeline.get(link.seq) : undefined;
     // History skips replies, and a push does not say that its message is one.
     const [entry] =
-      loaded || !isInLog ? [loaded] : await this.client.messages(this.conversation.group, this.conversation.channel, link.epoch, [link.seq]).catch(() => []);
+      loaded || !isInLog
+        ? [loaded]
+        : await this.kit.client.messages(this.conversation.group, this.conversation.channel, link.epoch, [link.seq]).catch(() => []);
     if (entry?.annotations?.threadRoot) {
-      if (location.hash !== hrefOf({ ...this.conversation, message: link })) return;
+      if (!isSameRoute(this.kit.route.get(), { ...this.conversation, message: link })) return;
       this.leaveMessage();
-      redirect(routeTo(this.conversation, entry));
-    } else if (!loaded || (loaded.uncounted && loaded.hole !== 'none')) showError(new AppError('That message is no longer available.'));
+      this.kit.navigate(routeTo(this.conversation, entry), 'replace');
+    } else if (!loaded || (loaded.uncounted && loaded.hole !== 'none')) this.kit.showError(new AppError(this.kit.t('That message is no longer available.')));
   }
 
   /** Undoes the jumps of {@link showMessage}, as for the browser's Back. */
@@ -209,7 +213,7 @@ export class Reader {
   /** Records where the user is, for the next visit. */
   saveBookmark(anchor: ScrollAnchor | undefined): void {
     const next = anchor && this.base && this.state.get().hold !== 'marked' ? { ...anchor, generation: this.base.generation } : undefined;
-    if (JSON.stringify(next) !== JSON.stringify(bookmarks.get(this.conversation))) bookmarks.set(this.conversation, next);
+    if (JSON.stringify(next) !== JSON.stringify(bookmarks(this.kit).get(this.conversation))) bookmarks(this.kit).set(this.conversation, next);
   }
 
   /** Moves the "New" line to the read position. */
@@ -227,14 +231,14 @@ export class Reader {
   private advance(seq: number): void {
     const { row } = this;
     this.read = Math.max(this.read, seq);
-    if (row?.epoch !== this.channel.timeline.epoch || seq <= readOf(row)) return;
+    if (row?.epoch !== this.channel.timeline.epoch || seq <= readOf(this.kit, row)) return;
     // Publications of reaction counts extend the log but not the list. Every viewer would report each of them as read.
-    if (readOf(row) >= Math.max(row.head, this.channel.messages.at(-1)?.seq ?? 0)) return;
+    if (readOf(this.kit, row) >= Math.max(row.head, this.channel.messages.at(-1)?.seq ?? 0)) return;
     this.channel.read(seq);
     this.record(row, seq);
   }
 
   private record(row: Listed, seq: number): void {
-    if (this.startedAt !== undefined) recordProgress(this.client, row, this.startedAt, seq);
+    if (this.startedAt !== undefined) recordProgress(this.kit, row, this.startedAt, seq);
   }
 }

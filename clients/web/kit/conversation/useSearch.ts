@@ -1,10 +1,11 @@
 // The requests of a search: debounced, cancelled when the form changes, and in pages.
-import type { Client, SearchPage, SearchQuery } from '@throng/client';
-import { useClient } from '@throng/client/react';
+import type { SearchPage, SearchQuery } from '@throng/client';
 import { useEffect, useRef, useState } from 'react';
+import { loadSimplifiedPairs } from '../content/tables.ts';
 import { asTyped, hasShortPrefix, loadSimplified, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
-import { describe, explain } from '../errors.ts';
+import { explain } from '../errors.ts';
 import { byteLength } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
 import { resolveNames } from '../people/PeopleField.tsx';
 
 const DEBOUNCE_MS = 300;
@@ -21,28 +22,28 @@ type Results = SearchPage & { key: string; error?: string };
 const NONE: SearchPage = { hits: [], next: undefined, missing: 0, unindexed: 0 };
 
 /** Why a form cannot be searched yet. */
-function hintOf({ text, from, to, ...filters }: Form): string | undefined {
-  if (hasShortPrefix(text)) return `Type at least ${PREFIX_CHARS_MIN} characters before the *.`;
-  if (byteLength(text) > QUERY_BYTES_MAX) return 'This search is too long.';
-  if (from && to && to < from) return 'The last day is before the first.';
-  if (text.trim()) return patternsOf(text).length > 0 ? undefined : 'Type a word. Punctuation is not searched.';
-  return from || to || Object.values(filters).some(Boolean) ? undefined : 'Type words or a “phrase”, or choose a filter.';
+function hintOf(kit: Kit, { text, from, to, ...filters }: Form): string | undefined {
+  if (hasShortPrefix(text)) return kit.t('Type at least {count} characters before the *.', { count: PREFIX_CHARS_MIN });
+  if (byteLength(text) > QUERY_BYTES_MAX) return kit.t('This search is too long.');
+  if (from && to && to < from) return kit.t('The last day is before the first.');
+  if (text.trim()) return patternsOf(text).length > 0 ? undefined : kit.t('Type a word. Punctuation is not searched.');
+  return from || to || Object.values(filters).some(Boolean) ? undefined : kit.t('Type words or a “phrase”, or choose a filter.');
 }
 
 /** Adds pages until there are `minHits` hits. */
-async function extend(client: Client, group: string, form: Form, previous: SearchPage, minHits: number, signal: AbortSignal): Promise<SearchPage> {
+async function extend(kit: Kit, group: string, form: Form, previous: SearchPage, minHits: number, signal: AbortSignal): Promise<SearchPage> {
   const query: SearchQuery = {
     text: asTyped(form.text),
     channels: form.channel ? [form.channel] : [],
-    sender: form.sender ? (await resolveNames(client, [group], [form.sender]))[0] : undefined,
+    sender: form.sender ? (await resolveNames(kit, [group], [form.sender]))[0] : undefined,
     since: form.from ? new Date(`${form.from}T00:00`) : undefined,
     until: form.to ? new Date(`${form.to}T24:00`) : undefined,
     hasAttachment: form.hasAttachment,
   };
-  await loadSimplified(form.text, signal);
+  await loadSimplified(form.text, loadSimplifiedPairs);
   let all = previous;
   do {
-    const page = await client.search(group, { ...query, cursor: all.next, limit: PAGE_SIZE, signal });
+    const page = await kit.client.search(group, { ...query, cursor: all.next, limit: PAGE_SIZE, signal });
     all = { ...page, hits: [...all.hits, ...page.hits], missing: all.missing + page.missing };
   } while (all.next && all.hits.length < minHits);
   return all;
@@ -61,8 +62,8 @@ export interface Search extends SearchPage {
 
 /** Searches while `isActive`. Results are a snapshot, so they are read again when it becomes so. */
 export function useSearch(group: string, form: Form, isActive: boolean): Search {
-  const client = useClient();
-  const [key, hint] = [JSON.stringify(form), hintOf(form)];
+  const kit = useKit();
+  const [key, hint] = [JSON.stringify(form), hintOf(kit, form)];
   const [last, setLast] = useState<Results>();
   const results = last?.key === key ? last : undefined;
   const [isRunning, setRunning] = useState(false);
@@ -73,10 +74,10 @@ export function useSearch(group: string, form: Form, isActive: boolean): Search 
     request.current?.abort();
     request.current = abort;
     setRunning(true);
-    void extend(client, group, form, previous, minHits, abort.signal)
-      .catch(explain('not_supported', 'Search is turned off on this server.'))
-      .catch(explain('invalid_field', `This cannot be searched. Use at most ${WORDS_MAX} words, or choose a single channel.`))
-      .catch((error) => (abort.signal.aborted ? NONE : { ...(results ?? NONE), error: describe(error) }))
+    void extend(kit, group, form, previous, minHits, abort.signal)
+      .catch(explain('not_supported', kit.t('Search is turned off on this server.')))
+      .catch(explain('invalid_field', kit.t('This cannot be searched. Use at most {count} words, or choose a single channel.', { count: WORDS_MAX })))
+      .catch((error) => (abort.signal.aborted ? NONE : { ...(results ?? NONE), error: kit.describe(error) }))
       .then((page) => {
         if (abort.signal.aborted) return;
         setLast({ ...page, key });

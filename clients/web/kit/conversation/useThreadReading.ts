@@ -1,9 +1,9 @@
 // Advances the user's read position in a thread to the last reply that was on screen.
 import { useClient, useConnectionState } from '@throng/client/react';
 import { type RefObject, useEffect, useRef, useState } from 'react';
-import type { ThreadId } from '../../page/src/state/route.ts';
 import { useUserThread } from '../state/chat.ts';
 import { isInView, useSampling } from '../state/focus.ts';
+import type { ThreadId } from '../state/route.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 
 /** Each report is a write, and a busy thread has many viewers. */

@@ -2,7 +2,6 @@
 import type { Client, Entry, Evidence, Position, ReportedMessage, ReportOptions, ReportReason } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useEffect, useReducer, useRef, useState } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
 import { Excerpt } from '../content/Excerpt.tsx';
 import { Files } from '../content/Files.tsx';
 import { Picture } from '../content/Picture.tsx';
@@ -11,20 +10,21 @@ import { RichText } from '../content/RichText.tsx';
 import type { Source } from '../content/urls.ts';
 import { deleteMessage } from '../conversation/actions.ts';
 import { fullTimeOf, isName } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { ERASED_USER } from '../people/direct.ts';
 import { memberChanges } from '../people/members.ts';
 import { Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
 import { withoutHidden } from '../state/unread.ts';
+import type { TextKey } from '../strings.ts';
 import { Choices, Field, FormDialog, Loading, Select } from '../ui/Form.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
 import { closeAfterLink, Panel } from '../ui/Panel.tsx';
-import { showError, showNotice } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 import { BanDialog } from './Bans.tsx';
 
-const REASONS: Record<ReportReason, string> = {
+const REASONS: Record<ReportReason, TextKey> = {
   spam: 'Spam',
   harassment: 'Harassment',
   sexual: 'Sexual content',
@@ -38,14 +38,14 @@ const REREAD_MS = 5_000;
 const FILTER_EVERY_MS = 500;
 const NO_MENTIONS = { users: [], all: false };
 
-export function openReport(client: Client, conversation: ConversationId, position: Position): void {
+export function openReport(kit: Kit, conversation: ConversationId, position: Position): void {
   const report = async (reason: ReportReason): Promise<void> => {
-    await client.report(conversation.group, conversation.channel, position, reason);
-    showNotice('The message is reported.');
+    await kit.client.report(conversation.group, conversation.channel, position, reason);
+    kit.showNotice(kit.t('The message is reported.'));
   };
-  openOverlay(
-    <FormDialog title="Report this message" action="Report" submit={(fields) => report(fields('reason') as ReportReason)}>
-      <Choices legend="What is wrong with it?" name="reason" options={REASONS} />
+  kit.openOverlay(
+    <FormDialog title={kit.t('Report this message')} action={kit.t('Report')} submit={(fields) => report(fields('reason') as ReportReason)}>
+      <Choices legend={kit.t('What is wrong with it?')} name="reason" options={kit.labels(REASONS)} />
     </FormDialog>,
   );
 }
@@ -66,30 +66,36 @@ async function readQueue(client: Client, group: string, filters: ReportOptions):
 }
 
 /** Such as “Spam (3), Violence (1)”. */
-const tallyOf = (reasons: ReportReason[]): string =>
-  [...new Set(reasons)].map((reason) => `${REASONS[reason]} (${reasons.filter((other) => other === reason).length})`).join(', ');
+const tallyOf = (kit: Kit, reasons: ReportReason[]): string =>
+  [...new Set(reasons)].map((reason) => `${kit.t(REASONS[reason])} (${reasons.filter((other) => other === reason).length})`).join(', ');
 
 /** The text is shown without Markdown, which could hide a part of it. */
 function ReportedCopy({ evidence: { versions, contentType, attachments }, source }: { evidence: Evidence; source: Source }): ReactElement {
+  const kit = useKit();
   return (
     <section>
       {versions.map(({ reportedAt, body, text, truncated }, index) => (
         // biome-ignore lint/suspicious/noArrayIndexKey: versions are only appended
         <div key={index}>
           <small>
-            As reported, {fullTimeOf(reportedAt)}
-            {truncated && ' (only its start)'}
+            {kit.t('As reported, {time}', { time: fullTimeOf(kit, reportedAt) })}
+            {truncated && kit.t(' (only its start)')}
           </small>
-          {isPicture(contentType) ? <Picture body={body} onOpen={openOverlay} /> : <RichText text={text} isPlain mentions={NO_MENTIONS} onMention={() => {}} />}
+          {isPicture(contentType) ? (
+            <Picture body={body} onOpen={kit.openOverlay} />
+          ) : (
+            <RichText text={text} isPlain mentions={NO_MENTIONS} onMention={() => {}} />
+          )}
         </div>
       ))}
-      {attachments.length > 0 && <Files attachments={attachments} source={source} onOpen={openOverlay} />}
+      {attachments.length > 0 && <Files attachments={attachments} source={source} onOpen={kit.openOverlay} />}
     </section>
   );
 }
 
 /** Reads the queue, and again after each wait and each change of the members. */
 function useQueue(group: string, reason: string, sender: string) {
+  const kit = useKit();
   const client = useClient();
   const [round, reload] = useReducer((count: number) => count + 1, 0);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `round` signals another read
@@ -104,11 +110,12 @@ function useQueue(group: string, reason: string, sender: string) {
     return () => clearTimeout(timer);
   }, [loaded]);
   // A ban may delete messages.
-  useEffect(() => memberChanges.subscribe(reload), []);
+  useEffect(() => memberChanges(kit).subscribe(reload), [kit]);
   return { ...loaded, reload };
 }
 
 export function ReportsPanel({ scope, onClose }: { scope: Scope; onClose: () => void }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const { permissions } = scope;
   const { group } = scope.conversation;
@@ -129,12 +136,19 @@ export function ReportsPanel({ scope, onClose }: { scope: Scope; onClose: () => 
     );
   };
   return (
-    <Panel title="Reports" onClose={onClose}>
+    <Panel title={kit.t('Reports')} onClose={onClose}>
       <div className="panel-tools">
-        <Select label="Reason" name="reason" options={{ '': 'Any', ...REASONS }} onChange={(event) => setReason(event.currentTarget.value)} />
-        <Field label="Sender's user name" name="sender" value={typed} onChange={(event) => setTyped(event.currentTarget.value)} />
+        <Select
+          label={kit.t('Reason')}
+          name="reason"
+          options={{ '': kit.t('Any'), ...kit.labels(REASONS) }}
+          onChange={(event) => setReason(event.currentTarget.value)}
+        />
+        {kit.options.showUserNames && (
+          <Field label={kit.t("Sender's user name")} name="sender" value={typed} onChange={(event) => setTyped(event.currentTarget.value)} />
+        )}
       </div>
-      <div ref={list} className="results" tabIndex={-1} onClickCapture={closeAfterLink(onClose)}>
+      <div ref={list} className="results" tabIndex={-1} onClickCapture={closeAfterLink(kit, onClose)}>
         {data?.map(({ channel, position, reasons, sender, evidence, entry }) => {
           const conversation = { group, channel };
           const where = `#${client.list.get(group, channel)?.title || channel}`;
@@ -142,27 +156,30 @@ export function ReportsPanel({ scope, onClose }: { scope: Scope; onClose: () => 
           const user = ![client.user, ERASED_USER].includes(author) && author;
           const isGone = entry?.hole === 'recalled' || entry?.hole === 'deleted';
           return (
-            <article key={`${channel}\n${position.seq}`} className="report" aria-label={`Report in ${where}`}>
+            <article key={`${channel}\n${position.seq}`} className="report" aria-label={kit.t('Report in {name}', { name: where })}>
               {entry?.hole === 'none' ? (
                 <Excerpt conversation={conversation} entry={entry} channelLabel={where} />
               ) : (
                 <p>
-                  {author && <Name user={author} />} <bdi>{where}</bdi>: {isGone ? 'This message was deleted.' : 'This message is hidden or not available.'}
+                  {author && <Name user={author} />} <bdi>{where}</bdi>:{' '}
+                  {isGone ? kit.t('This message was deleted.') : kit.t('This message is hidden or not available.')}
                 </p>
               )}
-              <p>{tallyOf(reasons)}</p>
+              <p>{tallyOf(kit, reasons)}</p>
               {evidence && <ReportedCopy evidence={evidence} source={{ ...conversation, position, isEvidence: true }} />}
               <footer>
-                {!isGone && action('Delete', () => deleteMessage(client, conversation, position, 'delete', reload))}
-                {user && permissions.includes('kick') && action('Ban', () => openOverlay(<BanDialog group={group} user={user} permissions={permissions} />))}
-                {action('Dismiss', () => client.closeReport(group, channel, position).then(reload, showError))}
+                {!isGone && action(kit.t('Delete'), () => deleteMessage(kit, conversation, position, 'delete', reload))}
+                {user &&
+                  permissions.includes('kick') &&
+                  action(kit.t('Ban'), () => kit.openOverlay(<BanDialog group={group} user={user} permissions={permissions} />))}
+                {action(kit.t('Dismiss'), () => client.closeReport(group, channel, position).then(reload, kit.showError))}
               </footer>
             </article>
           );
         })}
         {data && !error ? (
           <p className="empty" role="status">
-            {data.length === 0 ? 'No open reports found.' : data.length === SHOWN_MAX && 'Newer reports appear as you close these.'}
+            {data.length === 0 ? kit.t('No open reports found.') : data.length === SHOWN_MAX && kit.t('Newer reports appear as you close these.')}
           </p>
         ) : (
           <Loading error={error} />

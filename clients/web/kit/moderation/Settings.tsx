@@ -1,19 +1,20 @@
 // The moderators' menu items, and their settings: the join policy, and through the back end slow mode and a member's role.
-import type { Client } from '@throng/client';
 import { Ban, DoorClosed, Flag, Timer, Trash2, UserPlus } from 'lucide-react';
 import type { ReactElement } from 'react';
-import { AppError, deleteChannel, MODERATOR, setModerator, slowMode } from '../../page/src/site.ts';
-import { plural } from '../format.ts';
+import { AppError } from '../errors.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { Backend } from '../options.ts';
 import { InvitationsDialog, LOCKED } from '../people/Invitations.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
+import { nameOf } from '../people/person.ts';
 import { leaveView } from '../sidebar/channelActions.ts';
 import { Choices, confirm, FormDialog, Loading } from '../ui/Form.tsx';
 import type { MenuItems } from '../ui/Menu.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
-import { showNotice } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { BansDialog } from './Bans.tsx';
 
+/** The role that the back end's `setModerator` assigns. */
+const MODERATOR = 'moderator';
 const SLOW_MODE_SECONDS = [0, 5, 30, 60, 300, 3_600];
 
 interface Setting {
@@ -25,77 +26,81 @@ interface Setting {
 }
 
 function SettingDialog({ title, legend, load, save }: Setting): ReactElement {
+  const kit = useKit();
   const { data, error } = useLoad(load);
   const submit = async (value: string): Promise<void> => {
     // Before the setting has loaded, there is nothing to save.
     if (!value) return;
     await save(value);
-    showNotice('Saved.');
+    kit.showNotice(kit.t('Saved.'));
   };
   return (
-    <FormDialog title={title} action="Save" submit={(fields) => submit(fields('value'))}>
+    <FormDialog title={title} action={kit.t('Save')} submit={(fields) => submit(fields('value'))}>
       {data ? <Choices legend={legend} name="value" initial={data[0]} options={data[1]} /> : <Loading error={error} />}
     </FormDialog>
   );
 }
 
-const openSetting = (setting: Setting): void => openOverlay(<SettingDialog {...setting} />);
+const openSetting = (kit: Kit, setting: Setting): void => kit.openOverlay(<SettingDialog {...setting} />);
 
-const intervalOf = (seconds: number): string => (seconds % 60 ? plural(seconds, 'second') : seconds ? plural(seconds / 60, 'minute') : 'Off');
+const intervalOf = (kit: Kit, seconds: number): string =>
+  seconds % 60 ? kit.t('{count} seconds', { count: seconds }) : seconds ? kit.t('{count} minutes', { count: seconds / 60 }) : kit.t('Off');
 
-export function moderationActions(client: Client, { conversation, permissions }: Scope, mayManage: boolean, openReports: () => void): MenuItems {
-  const { user } = client;
+export function moderationActions(kit: Kit, { conversation, permissions }: Scope, mayManage: boolean, openReports: () => void): MenuItems {
+  const { slowMode, deleteChannel } = kit.backend;
   const { group, channel } = conversation;
-  const editSlowMode = (): void =>
-    openSetting({
-      title: 'Slow mode',
-      legend: 'The time between the messages of a member in this channel. Moderators are exempt.',
+  const editSlowMode = (call: NonNullable<Backend['slowMode']>): void =>
+    openSetting(kit, {
+      title: kit.t('Slow mode'),
+      legend: kit.t('The time between the messages of a member in this channel. Moderators are exempt.'),
       async load() {
-        const { seconds } = await slowMode(user, conversation);
-        return [String(seconds), Object.fromEntries([...SLOW_MODE_SECONDS, seconds].map((item) => [item, intervalOf(item)]))];
+        const { seconds } = await call(conversation);
+        return [String(seconds), Object.fromEntries([...SLOW_MODE_SECONDS, seconds].map((item) => [item, intervalOf(kit, item)]))];
       },
-      save: (seconds) => slowMode(user, conversation, Number(seconds)),
+      save: (seconds) => call(conversation, Number(seconds)),
     });
   const editJoinPolicy = (): void =>
-    openSetting({
-      title: 'Who can join',
-      legend: 'This applies to the whole group. Its members stay.',
+    openSetting(kit, {
+      title: kit.t('Who can join'),
+      legend: kit.t('This applies to the whole group. Its members stay.'),
       async load() {
-        const { closed, locked } = await client.joinPolicy(group);
-        if (locked) throw new AppError(LOCKED);
-        return [closed ? 'closed' : 'open', { closed: 'Only people with an invitation link', open: 'Anybody who is not banned' }];
+        const { closed, locked } = await kit.client.joinPolicy(group);
+        if (locked) throw new AppError(kit.t(LOCKED));
+        return [closed ? 'closed' : 'open', { closed: kit.t('Only people with an invitation link'), open: kit.t('Anybody who is not banned') }];
       },
-      save: (join) => client.setJoinPolicy(group, join === 'closed'),
+      save: (join) => kit.client.setJoinPolicy(group, join === 'closed'),
     });
   const remove = (): void =>
     confirm(
-      `Delete ${client.list.get(group, channel)?.title || channel}?`,
-      'Its messages are deleted for everyone. This cannot be undone.',
-      'Delete',
+      kit,
+      kit.t('Delete {name}?', { name: kit.client.list.get(group, channel)?.title || channel }),
+      kit.t('Its messages are deleted for everyone. This cannot be undone.'),
+      kit.t('Delete'),
       async () => {
-        await deleteChannel(user, conversation);
-        leaveView(group, channel);
+        await deleteChannel?.(conversation);
+        leaveView(kit, group, channel);
       },
     );
   // A group without channels has no row in the list, and so no menu.
-  const isLast = !client.list.snapshot.some((row) => row.group === group && row.channel !== channel);
+  const isLast = !kit.client.list.snapshot.some((row) => row.group === group && row.channel !== channel);
   return [
-    permissions.includes('delete_messages') && { label: 'Reports', icon: Flag, run: openReports },
-    permissions.includes('kick') && { label: 'Bans', icon: Ban, run: () => openOverlay(<BansDialog group={group} />) },
-    mayManage && { label: 'Slow mode', icon: Timer, run: editSlowMode },
-    mayManage && { label: 'Who can join', icon: DoorClosed, run: editJoinPolicy },
-    permissions.includes('invite') && { label: 'Invite people', icon: UserPlus, run: () => openOverlay(<InvitationsDialog group={group} />) },
-    mayManage && !isLast && { label: 'Delete channel', icon: Trash2, isDangerous: true, run: remove },
+    permissions.includes('delete_messages') && { label: kit.t('Reports'), icon: Flag, run: openReports },
+    permissions.includes('kick') && { label: kit.t('Bans'), icon: Ban, run: () => kit.openOverlay(<BansDialog group={group} />) },
+    mayManage && slowMode && { label: kit.t('Slow mode'), icon: Timer, run: () => editSlowMode(slowMode) },
+    mayManage && { label: kit.t('Who can join'), icon: DoorClosed, run: editJoinPolicy },
+    permissions.includes('invite') &&
+      kit.options.hrefOf && { label: kit.t('Invite people'), icon: UserPlus, run: () => kit.openOverlay(<InvitationsDialog group={group} />) },
+    mayManage && deleteChannel && !isLast && { label: kit.t('Delete channel'), icon: Trash2, isDangerous: true, run: remove },
   ];
 }
 
-export const editRole = (client: Client, group: string, user: string): void =>
-  openSetting({
-    title: `Role of ${user}`,
-    legend: 'Moderators handle reports, mute, kick and ban members, and manage channels.',
+export const editRole = (kit: Kit, group: string, user: string): void =>
+  openSetting(kit, {
+    title: kit.t('Role of {name}', { name: nameOf(kit, user) }),
+    legend: kit.t('Moderators handle reports, mute, kick and ban members, and manage channels.'),
     async load() {
-      const [member] = await client.findMembers(group, [user]);
-      return [member?.roles.includes(MODERATOR) ? MODERATOR : 'member', { member: 'Member', [MODERATOR]: 'Moderator' }];
+      const [member] = await kit.client.findMembers(group, [user]);
+      return [member?.roles.includes(MODERATOR) ? MODERATOR : 'member', { member: kit.t('Member'), [MODERATOR]: kit.t('Moderator') }];
     },
-    save: (role) => setModerator(client.user, group, user, role === MODERATOR),
+    save: async (role) => kit.backend.setModerator?.(group, user, role === MODERATOR),
   });

@@ -3,14 +3,14 @@ import type { Device } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Monitor, Smartphone } from 'lucide-react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
-import { signOut } from '../../page/src/notifications/device.ts';
-import { describe } from '../errors.ts';
 import { dayOf } from '../format.ts';
+import { useKit } from '../kit.ts';
 import { Loading } from '../ui/Form.tsx';
 import { Dialog } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 
 export function DevicesDialog(): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const { data, error } = useLoad(useCallback(() => client.devices(), [client]));
   const [removed, setRemoved] = useState<string[]>([]);
@@ -26,9 +26,9 @@ export function DevicesDialog(): ReactElement {
     setRemoved((before) => [...before, name]);
   };
   return (
-    <Dialog title="Devices">
+    <Dialog title={kit.t('Devices')}>
       {!devices && <Loading error={error} />}
-      <ul ref={list} className="groups devices" aria-label="Devices" tabIndex={-1}>
+      <ul ref={list} className="groups devices" aria-label={kit.t('Devices')} tabIndex={-1}>
         {devices?.map((device) => {
           const { name, provider, seen } = device;
           const Icon = provider && provider !== 'webpush' ? Smartphone : Monitor;
@@ -37,20 +37,26 @@ export function DevicesDialog(): ReactElement {
               <span className="avatar">
                 <Icon size={20} />
               </span>
-              <strong dir="auto">{isOwn(device) ? 'This browser' : name}</strong>
-              <small>{[isOwn(device) ? name : `Last seen: ${dayOf(seen)}`, provider && `push by ${provider}`].filter(Boolean).join(' · ')}</small>
+              <strong dir="auto">{isOwn(device) ? kit.t('This browser') : name}</strong>
+              <small>
+                {[isOwn(device) ? name : kit.t('Last seen: {day}', { day: dayOf(kit, seen) }), provider && kit.t('push by {provider}', { provider })]
+                  .filter(Boolean)
+                  .join(' · ')}
+              </small>
               {isOwn(device) ? (
-                <button type="button" className="button" onClick={() => signOut(client)}>
-                  Sign out
-                </button>
+                kit.options.onSignOut && (
+                  <button type="button" className="button" onClick={() => kit.options.onSignOut?.()}>
+                    {kit.t('Sign out')}
+                  </button>
+                )
               ) : (
                 <button
                   type="button"
                   className="button"
-                  aria-label={`Remove ${name}`}
-                  onClick={() => remove(name).catch((cause) => setFailure(describe(cause)))}
+                  aria-label={kit.t('Remove {name}', { name })}
+                  onClick={() => remove(name).catch((cause) => setFailure(kit.describe(cause)))}
                 >
-                  Remove
+                  {kit.t('Remove')}
                 </button>
               )}
             </li>
@@ -58,7 +64,9 @@ export function DevicesDialog(): ReactElement {
         })}
       </ul>
       {devices && (
-        <small>{devices.length > 0 ? 'A removed device stays signed in, and returns when the app is next opened on it.' : 'No device is registered.'}</small>
+        <small>
+          {devices.length > 0 ? kit.t('A removed device stays signed in, and returns when the app is next opened on it.') : kit.t('No device is registered.')}
+        </small>
       )}
       <p className="form-error" role="alert">
         {failure}

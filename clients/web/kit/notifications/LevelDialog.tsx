@@ -2,8 +2,8 @@
 import { effectiveLevel, type Level } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback } from 'react';
+import { type Kit, useKit } from '../kit.ts';
 import { type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { LevelFields, settingOf } from './LevelFields.tsx';
 import { describeLevel, LEVEL_NAMES } from './levels.ts';
@@ -16,9 +16,10 @@ interface Props {
   title: string;
 }
 
-export const openLevelDialog = (props: Props): void => openOverlay(<LevelDialog {...props} />);
+export const openLevelDialog = (kit: Kit, props: Props): void => kit.openOverlay(<LevelDialog {...props} />);
 
 function LevelDialog({ group, channel, title }: Props): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const { data, error } = useLoad(useCallback(() => Promise.all([client.notifications({ group, channel }), client.rights(group)]), [client, group, channel]));
   const [settings, rights] = data ?? [];
@@ -27,29 +28,34 @@ function LevelDialog({ group, channel, title }: Props): ReactElement {
   const inherited = effectiveLevel({ ...settings, [channel ? 'channel' : 'group']: undefined, global: undefined });
   const save = async (fields: Fields): Promise<void> => {
     if (!settings) return;
-    const setting = settingOf(fields, own);
+    const setting = settingOf(kit, fields, own);
     const level = (fields('default') as Level | '') || undefined;
     // The default comes first, because the user may have lost the permission.
     if (mayManage && level !== shared) await client.setDefaultNotifications(group, channel, level);
     if (setting === 'unchanged') return;
     await client.setNotifications({ group, channel }, setting);
-    if (channel) localMutes.set({ group, channel }, undefined);
+    if (channel) localMutes(kit).set({ group, channel }, undefined);
   };
   return (
-    <FormDialog title={`Notifications for ${title}`} action="Save" submit={save}>
+    <FormDialog title={kit.t('Notifications for {name}', { name: title })} action={kit.t('Save')} submit={save}>
       {!settings && <Loading error={error} />}
       {settings && (
         <>
-          <p className="note">Now: {describeLevel(settings.current)}.</p>
-          <LevelFields legend="Notify me about" setting={own} unset={['Default', describeLevel(inherited)]} levels={['all', 'mentions', 'named', 'none']} />
+          <p className="note">{kit.t('Now: {level}.', { level: describeLevel(kit, settings.current) })}</p>
+          <LevelFields
+            legend={kit.t('Notify me about')}
+            setting={own}
+            unset={[kit.t('Default'), describeLevel(kit, inherited)]}
+            levels={['all', 'mentions', 'named', 'none']}
+          />
         </>
       )}
       {mayManage && (
         <Select
-          label="Default for all members"
+          label={kit.t('Default for all members')}
           name="default"
-          hint="It applies to those who have not chosen a level."
-          options={{ '': 'Not set', ...LEVEL_NAMES }}
+          hint={kit.t('It applies to those who have not chosen a level.')}
+          options={{ '': kit.t('Not set'), ...kit.labels(LEVEL_NAMES) }}
           defaultValue={shared ?? ''}
         />
       )}

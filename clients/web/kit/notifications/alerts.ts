@@ -1,35 +1,15 @@
-// The badge count in the window's title, and desktop notifications.
-import { type ChannelList, type Client, decide, type Listed, type QuietHours, type Relevance, type UserThread } from '@throng/client';
-import { useChannelList, useClient, useThreadList } from '@throng/client/react';
+// Desktop notifications.
+import { type ChannelList, decide, type Listed, type QuietHours, type Relevance, type UserThread } from '@throng/client';
+import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
-import { isPushOn } from '../../page/src/push/registration.ts';
-import type { Route } from '../../page/src/state/path.ts';
-import { navigate, routeToThread } from '../../page/src/state/route.ts';
-import { conversationOf, keyOf } from '../../page/src/state/session.ts';
 import { labelOf } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { Route } from '../options.ts';
 import { isPageFocused } from '../state/focus.ts';
-import { useStore } from '../state/store.ts';
-import { countsOf, localReads } from '../state/unread.ts';
-import { badgeOf, levelOf } from './levels.ts';
-import { localMutes } from './mutes.ts';
+import { routeToThread } from '../state/route.ts';
+import { conversationOf, keyOf, perClient } from '../state/session.ts';
+import { levelOf } from './levels.ts';
 import { quietHoursReader, withQuietHours } from './quiet.ts';
-
-/** The part of a row's badge that is meant for the user: mentions, and all of a direct chat. */
-const personalOf = (row: Listed): number => Math.min(badgeOf(row), countsOf(row)[row.peer ? 'unread' : 'mentions']);
-
-export function useBadgeTitle(): void {
-  const { list } = useClient();
-  const threadList = useThreadList();
-  const rows = useChannelList().filter((row) => row.badge > 0);
-  useStore(localMutes.store);
-  useStore(localReads.store);
-  const badge = rows.reduce((sum, row) => sum + badgeOf(row), threadList.badge);
-  const inThreads = threadList.threads.map(({ group, channel, badge, mentions }) => (list.get(group, channel)?.peer ? badge : Math.min(badge, mentions)));
-  const personal = [...rows.map(personalOf), ...inThreads].reduce((sum, count) => sum + count, 0);
-  useEffect(() => {
-    document.title = [badge > 0 && `(${badge})`, personal > 0 && `@${personal}`, 'throng'].filter(Boolean).join(' ');
-  }, [badge, personal]);
-}
 
 /** A row that has new unread messages, and the number of new mentions in it. */
 interface Arrival {
@@ -37,17 +17,17 @@ interface Arrival {
   mentions: number;
 }
 
-/** With push on, the service worker announces the same messages. */
-const mayNotify = (): boolean => !isPageFocused() && !isPushOn() && globalThis.Notification?.permission === 'granted';
+const mayNotify = (kit: Kit): boolean =>
+  kit.options.desktopNotifications !== undefined && !isPageFocused() && globalThis.Notification?.permission === 'granted';
 
 /** This window's notifications, by channel. */
-const shown = new Map<string, Notification>();
+const shown = perClient(() => new Map<string, Notification>());
 
 /** Closes the notifications of channels whose messages were read, hidden or removed. */
-async function closeObsolete(list: ChannelList): Promise<void> {
-  for (const [key, notification] of shown) {
+async function closeObsolete(kit: Kit, list: ChannelList): Promise<void> {
+  for (const [key, notification] of shown(kit)) {
     const { group, channel } = conversationOf(key);
-    if (!list.get(group, channel)?.badge && shown.delete(key)) notification.close();
+    if (!list.get(group, channel)?.badge && shown(kit).delete(key)) notification.close();
   }
 }
 
@@ -55,6 +35,7 @@ const failed = (error: unknown): void => console.info(`throng: notifications wer
 
 /** Announces new messages while the user is in another window, if the decision function admits them. */
 export function useDesktopNotifications(): void {
+  const kit = useKit();
   const client = useClient();
   useEffect(() => {
     let before = new Map<string, Listed>();
@@ -62,7 +43,7 @@ export function useDesktopNotifications(): void {
     // No event reports a change of quiet hours, so they are read when needed.
     const readQuietHours = quietHoursReader(async () => (await client.notifications('global')).quietHours);
     // Also at the start, so that a failure at the first arrival has a fallback.
-    if (globalThis.Notification?.permission === 'granted') void readQuietHours();
+    if (kit.options.desktopNotifications && globalThis.Notification?.permission === 'granted') void readQuietHours();
     return client.on('list', (list) => {
       if (!list.isCurrent && !list.isPartial) return;
       const known = before;
@@ -70,15 +51,15 @@ export function useDesktopNotifications(): void {
       const rows = wasCurrent ? list.snapshot : list.snapshot.filter((row) => known.has(keyOf(row)));
       wasCurrent ||= list.isCurrent;
       before = new Map(list.all.filter((row) => (wasCurrent ? row.unread > 0 || row.generation > 0 : !row.stale)).map((row) => [keyOf(row), row]));
-      closeObsolete(list).catch(failed);
-      if (!mayNotify()) return;
+      closeObsolete(kit, list).catch(failed);
+      if (!mayNotify(kit)) return;
       for (const arrival of rows.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
         readQuietHours()
-          .then((hours) => announce(client, arrival, hours))
+          .then((hours) => announce(kit, arrival, hours))
           .catch(failed);
       }
     });
-  }, [client]);
+  }, [kit, client]);
 }
 
 function arrivalOf(row: Listed, old: Pick<Listed, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 }): Arrival | undefined {
@@ -88,30 +69,37 @@ function arrivalOf(row: Listed, old: Pick<Listed, 'unread' | 'mentions' | 'gener
   return mentions > 0 || (row.unread > old.unread && row.level === 'all') ? { row, mentions } : undefined;
 }
 
-async function announce(client: Client, { row, mentions }: Arrival, quietHours: QuietHours | undefined): Promise<void> {
-  const admits = (message: Relevance): boolean => decide(withQuietHours(row.group, levelOf(row), quietHours), message, new Date(client.now)).notify;
+async function announce(kit: Kit, { row, mentions }: Arrival, quietHours: QuietHours | undefined): Promise<void> {
+  const admits = (message: Relevance): boolean => decide(withQuietHours(row.group, levelOf(kit, row), quietHours), message, new Date(kit.client.now)).notify;
   const isNamed = async (): Promise<boolean> => {
-    const newest = (await client.mentions(row.group)).mentions.filter(({ channel }) => channel === row.channel);
+    const newest = (await kit.client.mentions(row.group)).mentions.filter(({ channel }) => channel === row.channel);
     return newest.slice(0, mentions).some(({ user }) => user);
   };
   const isAdmitted = mentions === 0 ? admits('ordinary') : admits('mention') || (admits('named') && (await isNamed()));
-  if (!isAdmitted || !mayNotify()) return;
-  const titlePrefix = row.peer ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
-  shown.set(keyOf(row), show(`${titlePrefix} ${labelOf(row)}`, `${client.user}\n${keyOf(row)}`, row));
+  const name = await titleOf(kit, row);
+  if (!isAdmitted || !mayNotify(kit) || !kit.client.list.get(row.group, row.channel)?.badge) return;
+  const title = kit.t(row.peer ? 'New message from {name}' : row.mentions > 0 ? 'You were mentioned in {name}' : 'New message in {name}', { name });
+  shown(kit).set(keyOf(row), show(kit, title, `${kit.client.user}\n${keyOf(row)}`, row));
+}
+
+async function titleOf(kit: Kit, row: Listed): Promise<string> {
+  const profile = row.peer ? await kit.client.profile(row.peer).catch(() => undefined) : undefined;
+  return labelOf(row, profile?.displayName.trim() || row.peer);
 }
 
 /** Browsers on phones throw: they show notifications only from a service worker. */
-function show(title: string, tag: string, to: Route): Notification {
-  const notification = new Notification(title, { tag, icon: '/icon.svg' });
+function show(kit: Kit, title: string, tag: string, to: Route): Notification {
+  const notification = new Notification(title, { tag, ...kit.options.desktopNotifications });
   notification.onclick = () => {
     focus();
-    navigate(to);
+    kit.navigate(to);
   };
   return notification;
 }
 
 /** Like {@link useDesktopNotifications}, for the replies that raise the badge of one of the user's threads. */
 export function useReplyNotifications(): void {
+  const kit = useKit();
   const client = useClient();
   useEffect(() => {
     const list = client.threadList();
@@ -120,10 +108,14 @@ export function useReplyNotifications(): void {
     let before: Map<string, UserThread> | undefined;
     const announceReply = async (key: string, thread: UserThread): Promise<void> => {
       const [hours, row] = [await readQuietHours(), client.list.get(thread.group, thread.channel)];
-      if (!row || !before?.get(key)?.badge || !mayNotify()) return;
+      const name = row && (await titleOf(kit, row));
+      if (!row || !name || !before?.get(key)?.badge || !mayNotify(kit)) return;
       // The badge has applied the channel's level, so only quiet hours remain to be checked.
-      if (!decide(withQuietHours(row.group, levelOf(row), hours), row.level === 'named' ? 'named' : 'mention', new Date(client.now)).notify) return;
-      shownReplies.set(key, show(`New reply ${row.peer ? 'from' : 'in'} ${labelOf(row)}`, `${client.user}\n${key}`, routeToThread(thread)));
+      if (!decide(withQuietHours(row.group, levelOf(kit, row), hours), row.level === 'named' ? 'named' : 'mention', new Date(client.now)).notify) return;
+      shownReplies.set(
+        key,
+        show(kit, kit.t(row.peer ? 'New reply from {name}' : 'New reply in {name}', { name }), `${client.user}\n${key}`, routeToThread(thread)),
+      );
     };
     list.on(() => {
       if (list.error) return;
@@ -131,12 +123,12 @@ export function useReplyNotifications(): void {
       before = new Map(list.threads.map((thread) => [keyOf(thread), thread]));
       for (const [key, notification] of shownReplies) if (!before.get(key)?.badge && shownReplies.delete(key)) notification.close();
       // The unread replies of the first list are old ones, and so are those that a higher level adds to the badge.
-      if (!known || !mayNotify()) return;
+      if (!known || !mayNotify(kit)) return;
       for (const [key, thread] of before) {
         const { badge = 0, lastReply = 0 } = known.get(key) ?? {};
         if (thread.badge > badge && thread.lastReply > lastReply) announceReply(key, thread).catch(failed);
       }
     });
     return list.close;
-  }, [client]);
+  }, [kit, client]);
 }

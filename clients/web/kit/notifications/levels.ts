@@ -1,10 +1,12 @@
 // The level of a channel as this window applies it, and the words for levels and rules.
 import type { EffectiveLevel, Level, Listed, Rule } from '@throng/client';
 import { deadlineOf } from '../format.ts';
+import type { Kit } from '../kit.ts';
 import { countsOf } from '../state/unread.ts';
+import type { TextKey } from '../strings.ts';
 import { localMuteOf } from './mutes.ts';
 
-export const LEVEL_NAMES: Record<Level, string> = {
+export const LEVEL_NAMES: Record<Level, TextKey> = {
   all: 'All messages',
   mentions: 'Mentions',
   named: 'Mentions of my name',
@@ -12,7 +14,7 @@ export const LEVEL_NAMES: Record<Level, string> = {
 };
 
 /** Each completes "set by …". */
-const ORIGINS: Record<Rule, string> = {
+const ORIGINS: Record<Rule, TextKey> = {
   small_group: 'default',
   large_group: 'the size of the group',
   app_default: 'the app’s default',
@@ -25,20 +27,25 @@ const ORIGINS: Record<Rule, string> = {
   uncounted: 'the sender',
 };
 
-export const levelOf = (row: Listed): EffectiveLevel => localMuteOf(row) ?? row;
+export const levelOf = (kit: Kit, row: Listed): EffectiveLevel => localMuteOf(kit, row) ?? row;
 
-export const isMuted = (row: Listed): boolean => levelOf(row).level === 'none';
+export const isMuted = (kit: Kit, row: Listed): boolean => levelOf(kit, row).level === 'none';
 
 /** Whether the user has muted this very channel, so that removing the setting unmutes it. */
-export const isMutedByChoice = (row: Listed): boolean => isMuted(row) && levelOf(row).rule === 'channel_setting';
+export const isMutedByChoice = (kit: Kit, row: Listed): boolean => isMuted(kit, row) && levelOf(kit, row).rule === 'channel_setting';
 
 /** Like `row.badge`, without the messages that this window has read and not reported yet. */
-export function badgeOf(row: Listed): number {
-  const { unread, mentions } = countsOf(row);
-  return { all: unread, mentions, named: Math.min(row.named, mentions), none: 0 }[levelOf(row).level];
+export function badgeOf(kit: Kit, row: Listed): number {
+  const { unread, mentions } = countsOf(kit, row);
+  return { all: unread, mentions, named: Math.min(row.named, mentions), none: 0 }[levelOf(kit, row).level];
 }
 
-export const untilOf = ({ until }: EffectiveLevel): string => (until ? ` until ${deadlineOf(until)}` : '');
+export const untilOf = (kit: Kit, { until }: EffectiveLevel): string => (until ? kit.t(' until {time}', { time: deadlineOf(kit, until) }) : '');
 
 /** Such as `Mentions until 14:00, set by your choice for the group`. */
-export const describeLevel = (effective: EffectiveLevel): string => `${LEVEL_NAMES[effective.level]}${untilOf(effective)}, set by ${ORIGINS[effective.rule]}`;
+export const describeLevel = (kit: Kit, effective: EffectiveLevel): string =>
+  kit.t('{level}{until}, set by {origin}', {
+    level: kit.t(LEVEL_NAMES[effective.level]),
+    until: untilOf(kit, effective),
+    origin: kit.t(ORIGINS[effective.rule]),
+  });

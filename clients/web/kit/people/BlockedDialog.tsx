@@ -1,43 +1,41 @@
 // The users whom the user has blocked.
-import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
-import { describe } from '../errors.ts';
+import { useKit } from '../kit.ts';
 import { useStore } from '../state/store.ts';
 import { Loading } from '../ui/Form.tsx';
 import { Dialog } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { blockedUsers, loadBlocks, setBlocked } from './direct.ts';
-import { Avatar, Name } from './Name.tsx';
+import { Avatar, Handle, Name } from './Name.tsx';
+import { nameOf } from './person.ts';
 
 export function BlockedDialog(): ReactElement {
-  const client = useClient();
-  const { data, error } = useLoad(useCallback(() => loadBlocks(client), [client]));
-  const users = useStore(blockedUsers);
+  const kit = useKit();
+  const { data, error } = useLoad(useCallback(() => loadBlocks(kit), [kit]));
+  const users = useStore(blockedUsers(kit));
   const [failure, setFailure] = useState('');
   const list = useRef<HTMLUListElement>(null);
   const unblock = (user: string): void => {
     setFailure('');
     // The focused button is about to go.
     list.current?.focus();
-    setBlocked(client, user, false).catch((cause) => setFailure(describe(cause)));
+    setBlocked(kit, user, false).catch((cause) => setFailure(kit.describe(cause)));
   };
   return (
-    <Dialog title="Blocked users">
-      <ul ref={list} className="groups" aria-label="Blocked users" tabIndex={-1}>
+    <Dialog title={kit.t('Blocked users')}>
+      <ul ref={list} className="groups" aria-label={kit.t('Blocked users')} tabIndex={-1}>
         {users.map((user) => (
           <li key={user}>
             <Avatar user={user} />
             <Name user={user} />
-            <small>
-              @<bdi>{user}</bdi>
-            </small>
-            <button type="button" className="button" aria-label={`Unblock ${user}`} onClick={() => unblock(user)}>
-              Unblock
+            <Handle user={user} />
+            <button type="button" className="button" aria-label={kit.t('Unblock {name}', { name: nameOf(kit, user) })} onClick={() => unblock(user)}>
+              {kit.t('Unblock')}
             </button>
           </li>
         ))}
       </ul>
-      {users.length === 0 && (data ? <p className="empty">You have blocked nobody.</p> : <Loading error={error} />)}
+      {users.length === 0 && (data ? <p className="empty">{kit.t('You have blocked nobody.')}</p> : <Loading error={error} />)}
       <p className="form-error" role="alert">
         {failure}
       </p>

@@ -3,16 +3,14 @@ import { useVirtualizer } from '@tanstack/react-virtual';
 import { type MemberList, useClient, useMembers, useProfiles } from '@throng/client/react';
 import { UserPlus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
-import { allowMemberList, type ConversationId, changeAccess } from '../../page/src/site.ts';
-import { describe } from '../errors.ts';
-import { isName, plural } from '../format.ts';
+import { isName } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
+import type { ConversationId } from '../options.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { useChannel } from '../state/chat.ts';
 import { type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
 import { Panel } from '../ui/Panel.tsx';
-import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 import { PROFILES_MAX, recentSenders } from './directory.ts';
@@ -39,12 +37,13 @@ interface FilteredMembers extends MemberList {
 
 /** The known members whose names contain `query`, then those that the cluster finds, and the panel's title. */
 function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boolean, query: string): FilteredMembers {
+  const kit = useKit();
   const client = useClient();
   const list = useMembers(group, isPrivate ? channel : undefined);
   const { members, hasMore, reload } = list;
   const count = useMemberCount(group, !isPrivate && list.count !== undefined) ?? list.count;
   const isStale = count !== list.count && members.length <= LIVE_MEMBERS_MAX;
-  useEffect(() => memberChanges.subscribe(reload), [reload]);
+  useEffect(() => memberChanges(kit).subscribe(reload), [kit, reload]);
   useEffect(() => {
     if (isStale) reload();
   }, [isStale, reload]);
@@ -52,7 +51,7 @@ function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boole
   // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
   const senders = recentSenders(useThrottled(useChannel({ group, channel }).messages, RECENT_EVERY_MS), query ? SEARCHED_MAX : RECENT_MAX);
   const words = wordsOf(query);
-  const shown = query ? shownUsers((name) => hasWords(name, words)).slice(0, SEARCHED_MAX) : [];
+  const shown = query ? shownUsers(kit, (name) => hasWords(name, words)).slice(0, SEARCHED_MAX) : [];
   const candidates = [client.user, ...senders, ...shown, query, query.toLowerCase()].filter(isName);
   const lookup = isPrivate || count === undefined ? '' : [...new Set(candidates)].sort().join('\n');
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
@@ -65,23 +64,24 @@ function useFilteredMembers({ group, channel }: ConversationId, isPrivate: boole
   const profiles = useProfiles(query ? all.slice(0, PROFILES_MAX) : []).data;
   const users = all.filter((user) => found.includes(user) || shown.includes(user) || hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
   // The `count` of a private channel's page is that of the whole group.
-  const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(count ?? 0, 'member');
-  return { ...list, users, search, title: count === undefined ? 'Members' : total };
+  const total = kit.t(isPrivate && hasMore ? '{count} members and more' : '{count} members', { count: isPrivate ? members.length : (count ?? 0) });
+  return { ...list, users, search, title: count === undefined ? kit.t('Members') : total };
 }
 
-function noteOn({ status, incomplete }: MemberSearch, matches: number, hasMore: boolean): string | undefined {
-  if (status === 'done' && incomplete) return 'Other members may match too. Type more of the name.';
+function noteOn(kit: Kit, { status, incomplete }: MemberSearch, matches: number, hasMore: boolean): string | undefined {
+  if (status === 'done' && incomplete) return kit.t('Other members may match too. Type more of the name.');
   if (matches > 0) return undefined;
-  if (status === 'pending') return 'Searching…';
-  return status === 'failed' && hasMore ? 'Type the full user name to search the whole group.' : 'No member has this name.';
+  if (status === 'pending') return kit.t('Searching…');
+  return status === 'failed' && hasMore ? kit.t('Type the full user name to search the whole group.') : kit.t('No member has this name.');
 }
 
 export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const [filter, setFilter] = useState('');
   const query = filter.trim().replace(/^[@＠]/, '');
   const { users, title, search, members, hasMore, error, loadMore } = useFilteredMembers(scope.conversation, isPrivate, query);
-  const note = query && !error && noteOn(search, users.length, hasMore);
+  const note = query && !error && noteOn(kit, search, users.length, hasMore);
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });
   const online = useOnline(
@@ -99,14 +99,14 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
         <input
           type="search"
           dir="auto"
-          aria-label="Find a member"
-          placeholder="Find a member"
+          aria-label={kit.t('Find a member')}
+          placeholder={kit.t('Find a member')}
           value={filter}
           onChange={(event) => setFilter(event.currentTarget.value)}
         />
-        {isPrivate && (
-          <button type="button" className="button" onClick={() => openOverlay(<AddMembers conversation={scope.conversation} />)}>
-            <UserPlus size={16} /> Add people
+        {isPrivate && kit.backend.changeAccess && (
+          <button type="button" className="button" onClick={() => kit.openOverlay(<AddMembers conversation={scope.conversation} />)}>
+            <UserPlus size={16} /> {kit.t('Add people')}
           </button>
         )}
       </div>
@@ -116,21 +116,25 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
             const user = users[index] as string;
             return (
               <li key={user} style={{ top: start, height: ROW_PX }}>
-                <button type="button" onClick={(event) => openPerson(anchorOf(event), user, scope)}>
+                <button type="button" onClick={(event) => openPerson(kit, anchorOf(event), user, scope)}>
                   <Avatar user={user} />
                   <Name user={user} />
-                  {user === client.user && <small>you</small>}
-                  {online.has(user) && <span className="online" role="img" aria-label="online" />}
+                  {user === client.user && <small>{kit.t('you')}</small>}
+                  {online.has(user) && <span className="online" role="img" aria-label={kit.t('online')} />}
                 </button>
               </li>
             );
           })}
         </ul>
         {note && <p className="empty">{note}</p>}
-        {error && <p className="empty">{error.code === 'forbidden' ? 'This group does not show its members.' : describe(error)}</p>}
-        {error?.code === 'forbidden' && scope.permissions.includes('manage') && (
-          <button type="button" className="button" onClick={() => allowMemberList(scope.conversation.group).then(notifyMemberChange, showError)}>
-            Show them to all members
+        {error && <p className="empty">{error.code === 'forbidden' ? kit.t('This group does not show its members.') : kit.describe(error)}</p>}
+        {error?.code === 'forbidden' && scope.permissions.includes('manage') && kit.backend.allowMemberList && (
+          <button
+            type="button"
+            className="button"
+            onClick={() => kit.backend.allowMemberList?.(scope.conversation.group).then(() => notifyMemberChange(kit), kit.showError)}
+          >
+            {kit.t('Show them to all members')}
           </button>
         )}
       </div>
@@ -139,18 +143,18 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
 }
 
 export function AddMembers({ conversation }: { conversation: ConversationId }): ReactElement {
-  const client = useClient();
+  const kit = useKit();
   const add = async (fields: Fields): Promise<void> => {
-    await changeAccess(client.user, conversation, await resolveNames(client, [conversation.group], namesIn(fields('members'))), []);
-    notifyMemberChange();
+    await kit.backend.changeAccess?.(conversation, await resolveNames(kit, [conversation.group], namesIn(fields('members'))), []);
+    notifyMemberChange(kit);
   };
   return (
-    <FormDialog title="Add people" action="Add" submit={add}>
+    <FormDialog title={kit.t('Add people')} action={kit.t('Add')} submit={add}>
       <PeopleField
         groups={[conversation.group]}
-        label="User names"
+        label={kit.options.showUserNames ? kit.t('User names') : kit.t('People')}
         name="members"
-        hint="Members of the group, separated by commas. They can read the whole history."
+        hint={kit.t('Members of the group, separated by commas. They can read the whole history.')}
         required
       />
     </FormDialog>

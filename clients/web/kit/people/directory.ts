@@ -1,7 +1,9 @@
 // The user names that can be mentioned in a group. A group may have millions of members, so it knows a sample and looks up the rest.
-import type { Client, Entry } from '@throng/client';
+import type { Entry } from '@throng/client';
 import { candidatesIn } from '../content/mentions.ts';
 import { isName } from '../format.ts';
+import type { Kit } from '../kit.ts';
+import { perClient } from '../state/session.ts';
 import { Store } from '../state/store.ts';
 import { shownUsers } from './person.ts';
 
@@ -26,7 +28,7 @@ export class Directory {
   isSampled = false;
 
   constructor(
-    private readonly client: Client,
+    private readonly kit: Kit,
     private readonly group: string,
   ) {}
 
@@ -36,7 +38,7 @@ export class Directory {
 
   /** Adds the first page of members, after those who are known. Without the permission `list_members`, only senders can be mentioned. */
   async sample(signal?: AbortSignal): Promise<void> {
-    const page = await this.client.members(this.group, { signal }).catch(() => undefined);
+    const page = await this.kit.client.members(this.group, { signal }).catch(() => undefined);
     this.isSampled ||= page !== undefined;
     if (page) this.add([...this.names.get(), ...page.members.map(({ user }) => user)]);
   }
@@ -46,22 +48,22 @@ export class Directory {
     const known = new Set(this.names.get());
     const input = candidatesIn(text).flatMap((name) => [name, name.toLowerCase()]);
     const spellings = new Set(input);
-    const shown = shownUsers((name) => spellings.has(name.toLowerCase()));
+    const shown = shownUsers(this.kit, (name) => spellings.has(name.toLowerCase()));
     // At the front, their profiles are read.
     this.add(shown.filter((name) => known.has(name)));
     const unknown = [...new Set([...shown, ...input])].filter((name) => isName(name) && !known.has(name)).slice(0, LOOKUP_MAX);
-    if (unknown.length === 0 || this.client.state.is !== 'open') return;
-    const results = await this.client.findMembers(this.group, unknown, { signal }).catch(() => []);
+    if (unknown.length === 0 || this.kit.client.state.is !== 'open') return;
+    const results = await this.kit.client.findMembers(this.group, unknown, { signal }).catch(() => []);
     this.add(results.map(({ user }) => user));
   }
 }
 
-const directories = new Map<string, Directory>();
+const directories = perClient(() => new Map<string, Directory>());
 
-export function directoryOf(client: Client, group: string): Directory {
-  const directory = directories.get(group) ?? new Directory(client, group);
-  directories.delete(group);
-  directories.set(group, directory);
-  if (directories.size > DIRECTORIES_MAX) directories.delete(directories.keys().next().value as string);
+export function directoryOf(kit: Kit, group: string): Directory {
+  const directory = directories(kit).get(group) ?? new Directory(kit, group);
+  directories(kit).delete(group);
+  directories(kit).set(group, directory);
+  if (directories(kit).size > DIRECTORIES_MAX) directories(kit).delete(directories(kit).keys().next().value as string);
   return directory;
 }

@@ -2,6 +2,8 @@
 import type { ThrongError } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect, useState } from 'react';
+import { type Kit, useKit } from '../kit.ts';
+import { perClient } from '../state/session.ts';
 import { Store, useStore } from '../state/store.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
 
@@ -15,13 +17,14 @@ const ONLINE_SCROLL_MS = 1_000;
 export const SEARCH_DEBOUNCE_MS = 200;
 
 /** Counts the user's own changes to memberships. Member lists and counts reload on this signal. */
-export const memberChanges = new Store(0);
-export const notifyMemberChange = (): void => memberChanges.set(memberChanges.get() + 1);
+export const memberChanges = perClient(() => new Store(0));
+export const notifyMemberChange = (kit: Kit): void => memberChanges(kit).set(memberChanges(kit).get() + 1);
 
 /** The number of members, polled while the page is visible and when the window regains the focus. */
 export function useMemberCount(group: string, isEnabled: boolean): number | undefined {
+  const kit = useKit();
   const client = useClient();
-  const changes = useStore(memberChanges);
+  const changes = useStore(memberChanges(kit));
   const [count, setCount] = useState<number>();
   const interval = (count ?? 0) > SMALL_GROUP_MAX ? RECOUNT_LARGE_MS : RECOUNT_MS;
   // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals another count
@@ -94,8 +97,9 @@ const NO_MATCHES = { users: [], incomplete: false };
 
 /** Searches a whole group, or a private channel of it, once the user pauses in typing. */
 export function useMemberSearch(group: string, channel: string | undefined, prefix: string, limit: number): MemberSearch {
+  const kit = useKit();
   const client = useClient();
-  const changes = useStore(memberChanges);
+  const changes = useStore(memberChanges(kit));
   const [answer, setAnswer] = useState<MemberSearch & { prefix: string }>();
   // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals other members
   useEffect(() => {

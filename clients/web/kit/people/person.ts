@@ -1,9 +1,12 @@
 // How a user appears: name, avatar, and a tag that distinguishes names that look alike.
-import type { Client, Profile } from '@throng/client';
+import type { Profile } from '@throng/client';
 import { useProfile, useProfiles } from '@throng/client/react';
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
 import { isName } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
+import { perClient } from '../state/session.ts';
 import { Store } from '../state/store.ts';
+import { ERASED_USER } from './direct.ts';
 
 const LABELS_MAX = 2_000;
 
@@ -14,6 +17,7 @@ export interface Person {
   emoji: string;
   hue: number;
   isBot: boolean;
+  profile: Profile | undefined;
 }
 
 /** FNV-1a, 32 bits. */
@@ -34,26 +38,21 @@ export function dataOf(profile: Profile | undefined): Record<string, unknown> {
   }
 }
 
-/** Other clients can tell that a user name is in use only by its profile. After a failure, the next page load retries. */
-export async function ensureProfile(client: Client, user: string): Promise<void> {
-  await client
-    .profile(user)
-    .then((profile) => (profile ? undefined : client.setProfile({ data: '{}' })))
-    .catch(() => {});
-}
-
 export function usePerson(user: string): Person {
+  const kit = useKit();
   const profile = useProfile(user).data;
+  const erased = kit.t('(erased user)');
   return useMemo(() => {
     const { emoji, hue, bot } = dataOf(profile);
     return {
       user,
-      label: profile?.displayName.trim() || user,
+      label: profile?.displayName.trim() || (user === ERASED_USER ? erased : user),
       emoji: typeof emoji === 'string' ? firstGrapheme(emoji) : '',
       hue: typeof hue === 'number' ? hue : hueOf(user),
       isBot: bot === true,
+      profile,
     };
-  }, [user, profile]);
+  }, [user, profile, erased]);
 }
 
 /** Pairs of a Cyrillic or Greek letter or a digit, and the Latin letter that it resembles. */
@@ -74,33 +73,43 @@ function skeletonOf(label: string): string {
 const isMixed = (label: string): boolean => label.split(' ').some((word) => /\p{sc=Latin}/u.test(word) && /[\p{sc=Cyrillic}\p{sc=Greek}]/u.test(word));
 
 /** The name under which each user was last shown. */
-const labels = new Map<string, string>();
+const labels = perClient(() => new Map<string, string>());
 
-export const shownLabel = (user: string): string | undefined => labels.get(user);
+export const shownLabel = (kit: Kit, user: string): string | undefined => labels(kit).get(user);
+
+/** The display name of a user who has been shown, for plain text. */
+export const nameOf = (kit: Kit, user: string): string => labels(kit).get(user) ?? user;
+
+/** The name that follows an `@`. */
+export const handleOf = (kit: Kit, user: string): string => (kit.options.showUserNames ? user : nameOf(kit, user));
+
+export const tagOf = (user: string): string => `#${hash(user).toString(16).padStart(8, '0').slice(0, 4)}`;
 
 /** The users whom this window has shown, if their user name or display name passes a test. */
-export const shownUsers = (test: (name: string) => boolean): string[] => [...labels].flatMap(([user, label]) => (test(user) || test(label) ? user : []));
+export const shownUsers = (kit: Kit, test: (name: string) => boolean): string[] =>
+  [...labels(kit)].flatMap(([user, label]) => (test(user) || test(label) ? user : []));
 
 /** The skeleton of each user who has been shown, and the users whose skeleton is shared. */
-const skeletons = new Map<string, string>();
-const ambiguous = new Store<ReadonlySet<string>>(new Set());
+const skeletons = perClient(() => new Map<string, string>());
+const ambiguous = perClient(() => new Store<ReadonlySet<string>>(new Set()));
 
-function register(user: string, label: string): void {
+function register(kit: Kit, user: string, label: string): void {
   const skeleton = skeletonOf(label);
-  labels.set(user, label);
-  if (skeletons.get(user) === skeleton) return;
-  if (skeletons.size >= LABELS_MAX) for (const all of [labels, skeletons]) all.delete(skeletons.keys().next().value as string);
-  skeletons.set(user, skeleton);
+  labels(kit).set(user, label);
+  if (skeletons(kit).get(user) === skeleton) return;
+  if (skeletons(kit).size >= LABELS_MAX) for (const all of [labels(kit), skeletons(kit)]) all.delete(skeletons(kit).keys().next().value as string);
+  skeletons(kit).set(user, skeleton);
   const counts = new Map<string, number>();
-  for (const value of skeletons.values()) counts.set(value, (counts.get(value) ?? 0) + 1);
-  ambiguous.set(new Set([...skeletons].filter(([, value]) => counts.get(value) !== 1).map(([name]) => name)));
+  for (const value of skeletons(kit).values()) counts.set(value, (counts.get(value) ?? 0) + 1);
+  ambiguous(kit).set(new Set([...skeletons(kit)].filter(([, value]) => counts.get(value) !== 1).map(([name]) => name)));
 }
 
 /** A tag such as `#3f2a` if the name could be mistaken for another user's; otherwise empty. */
 export function useTag({ user, label }: Person): string {
-  useEffect(() => register(user, label), [user, label]);
-  const isAmbiguous = useSyncExternalStore(ambiguous.subscribe, () => ambiguous.get().has(user));
+  const kit = useKit();
+  useEffect(() => register(kit, user, label), [kit, user, label]);
+  const isAmbiguous = useSyncExternalStore(ambiguous(kit).subscribe, () => ambiguous(kit).get().has(user));
   // A display name may be the name of a user who has not been shown.
   const sameNamed = useProfiles(label === user ? [] : [label, label.toLowerCase()].filter((name) => name !== user && isName(name))).data;
-  return isAmbiguous || sameNamed?.size || isMixed(label) ? `#${hash(user).toString(16).padStart(8, '0').slice(0, 4)}` : '';
+  return isAmbiguous || sameNamed?.size || isMixed(label) ? tagOf(user) : '';
 }

@@ -1,22 +1,18 @@
 // The user's own name and avatar, with the settings of this window.
-import type { Client } from '@throng/client';
-import { useClient } from '@throng/client/react';
-import { AppWindow, Ban, Bell, CheckCheck, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
+import { Ban, Bell, CheckCheck, Keyboard, LogOut, MonitorSmartphone, Pencil, Settings } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
-import { signOut } from '../../page/src/notifications/device.ts';
-import { signedIn } from '../../page/src/state/session.ts';
-import { theme } from '../../page/src/state/theme.ts';
-import { openSecondWindow } from '../../page/src/Welcome.tsx';
+import { type Kit, useKit } from '../kit.ts';
 import { DevicesDialog } from '../notifications/DevicesDialog.tsx';
 import { GlobalDialog } from '../notifications/GlobalDialog.tsx';
 import { BlockedDialog } from '../people/BlockedDialog.tsx';
-import { Avatar, Name } from '../people/Name.tsx';
+import { Avatar, Handle, Name } from '../people/Name.tsx';
 import { ProfileDialog } from '../people/ProfileDialog.tsx';
 import { ReceiptsDialog } from '../people/ReceiptsDialog.tsx';
+import type { TextKey } from '../strings.ts';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
-import { Dialog, openOverlay } from '../ui/Overlay.tsx';
+import { Dialog } from '../ui/Overlay.tsx';
 
-const SHORTCUTS = [
+const SHORTCUTS: [keys: TextKey, effect: TextKey][] = [
   ['Ctrl + K', 'Find a channel'],
   ['Alt + ↑ or ↓', 'Previous or next channel; with Shift, an unread one'],
   ['Enter', 'Send; with Shift, a new line'],
@@ -28,47 +24,43 @@ const SHORTCUTS = [
   [':smile:', 'Becomes an emoji when you send it'],
 ];
 
-function openSettings(client: Client, event: MouseEvent): void {
-  openMenu(anchorOf(event), 'Account', [
-    { label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) },
-    { label: 'Notifications', icon: Bell, run: () => openOverlay(<GlobalDialog />) },
-    { label: 'Devices', icon: MonitorSmartphone, run: () => openOverlay(<DevicesDialog />) },
-    { label: 'Blocked users', icon: Ban, run: () => openOverlay(<BlockedDialog />) },
-    client.supports('ShareReceipts') && { label: 'Read receipts', icon: CheckCheck, run: () => openOverlay(<ReceiptsDialog />) },
-    theme.get() !== 'Light' && { label: 'Light theme', icon: Sun, run: () => theme.set('Light') },
-    theme.get() !== 'Dark' && { label: 'Dark theme', icon: Moon, run: () => theme.set('Dark') },
-    theme.get() !== 'System' && { label: 'System theme', icon: Monitor, run: () => theme.set('System') },
-    { label: 'Keyboard shortcuts', icon: Keyboard, run: () => openOverlay(<Shortcuts />) },
-    { label: 'Open a second window', icon: AppWindow, run: openSecondWindow },
-    { label: 'Sign out', icon: LogOut, run: () => signOut(client) },
+function openSettings(kit: Kit, event: MouseEvent): void {
+  openMenu(kit, anchorOf(event), kit.t('Account'), [
+    { label: kit.t('Edit profile'), icon: Pencil, run: () => kit.openOverlay(<ProfileDialog />) },
+    { label: kit.t('Notifications'), icon: Bell, run: () => kit.openOverlay(<GlobalDialog />) },
+    { label: kit.t('Devices'), icon: MonitorSmartphone, run: () => kit.openOverlay(<DevicesDialog />) },
+    { label: kit.t('Blocked users'), icon: Ban, run: () => kit.openOverlay(<BlockedDialog />) },
+    kit.client.supports('ShareReceipts') && { label: kit.t('Read receipts'), icon: CheckCheck, run: () => kit.openOverlay(<ReceiptsDialog />) },
+    { label: kit.t('Keyboard shortcuts'), icon: Keyboard, run: () => kit.openOverlay(<Shortcuts />) },
+    ...(kit.options.accountActions ?? []),
+    kit.options.onSignOut && { label: kit.t('Sign out'), icon: LogOut, run: kit.options.onSignOut },
   ]);
 }
 
 export function Account(): ReactElement {
-  const client = useClient();
-  const user = signedIn.get();
+  const kit = useKit();
+  const user = kit.user;
   return (
-    <button type="button" className="account" aria-haspopup="menu" title="Account and settings" onClick={(event) => openSettings(client, event)}>
+    <button type="button" className="account" aria-haspopup="menu" title={kit.t('Account and settings')} onClick={(event) => openSettings(kit, event)}>
       <Avatar user={user} />
       <Name user={user} />
-      <small>
-        @<bdi>{user}</bdi>
-      </small>
+      <Handle user={user} />
       <Settings size={18} />
     </button>
   );
 }
 
 function Shortcuts(): ReactElement {
+  const kit = useKit();
   return (
-    <Dialog title="Keyboard shortcuts">
+    <Dialog title={kit.t('Keyboard shortcuts')}>
       <dl className="shortcuts">
         {SHORTCUTS.map(([keys, effect]) => (
           <div key={keys}>
             <dt>
-              <kbd>{keys}</kbd>
+              <kbd>{kit.t(keys)}</kbd>
             </dt>
-            <dd>{effect}</dd>
+            <dd>{kit.t(effect)}</dd>
           </div>
         ))}
       </dl>

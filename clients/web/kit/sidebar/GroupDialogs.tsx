@@ -2,17 +2,16 @@
 import type { Client, ThrongError } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
-import { AppError, allowMemberList, createPrivateChannel, openGroups } from '../../page/src/site.ts';
-import { navigate } from '../../page/src/state/route.ts';
-import { describe, explain, explainJoin } from '../errors.ts';
-import { checkName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
+import { AppError, explain, explainJoin } from '../errors.ts';
+import { checkName, isSameName, TOPIC_CHARS_MAX } from '../format.ts';
+import { type Kit, useKit } from '../kit.ts';
 import { startChat } from '../people/direct.ts';
 import { Tile } from '../people/Name.tsx';
 import { PeopleField, resolveNames } from '../people/PeopleField.tsx';
 import { hueOf } from '../people/person.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { confirm, Field, type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
-import { Dialog, openOverlay } from '../ui/Overlay.tsx';
+import { Dialog } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { leaveView } from './channelActions.ts';
 
@@ -20,15 +19,16 @@ const FIRST_CHANNEL = 'general';
 const GROUP_EXISTS = 'A group with this name exists already.';
 const NO_OPEN_GROUP = 'No open group has this name. You need an invitation link to join a private one.';
 
-export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
-  const { permissions, roles } = await client.rights(group);
-  const advice = 'You moderate this group, so it may be left without a moderator, and with nobody who can invite. Its creator can hand it over first. ';
-  const warning = permissions.includes('kick') ? advice : '';
+export async function leaveGroup(kit: Kit, group: string, title: string): Promise<void> {
+  const { permissions, roles } = await kit.client.rights(group);
+  const advice = kit.t('You moderate this group, so it may be left without a moderator, and with nobody who can invite. Its creator can hand it over first.');
   // A creator moderates without a role, and does so again after rejoining.
-  const lost = roles.some((role) => role !== 'everyone') ? 'roles and private channels' : 'private channels';
-  confirm(`Leave ${title}?`, `${warning}You can join again if the group is open, but you lose your ${lost}.`, 'Leave', async () => {
-    await client.leave(group);
-    leaveView(group);
+  const loss = roles.some((role) => role !== 'everyone')
+    ? kit.t('You can join again if the group is open, but you lose your roles and private channels.')
+    : kit.t('You can join again if the group is open, but you lose your private channels.');
+  confirm(kit, kit.t('Leave {name}?', { name: title }), permissions.includes('kick') ? `${advice} ${loss}` : loss, kit.t('Leave'), async () => {
+    await kit.client.leave(group);
+    leaveView(kit, group);
   });
 }
 
@@ -38,66 +38,71 @@ export async function firstChannel(client: Client, group: string): Promise<strin
   return (channels.find((info) => info.isDefault) ?? channels.find((info) => info.channel === FIRST_CHANNEL) ?? channels[0])?.channel;
 }
 
-async function openGroup(client: Client, group: string): Promise<void> {
-  const channel = await firstChannel(client, group);
-  if (channel) navigate({ group, channel });
-  else openOverlay(<CreateChannel group={group} />);
+async function openGroup(kit: Kit, group: string): Promise<void> {
+  const channel = await firstChannel(kit.client, group);
+  if (channel) kit.navigate({ group, channel });
+  else kit.openOverlay(<CreateChannel group={group} />);
 }
 
 export function BrowseGroups(): ReactElement {
+  const kit = useKit();
   const client = useClient();
-  const { data, error } = useLoad(useCallback(() => Promise.all([openGroups(), client.groups()]), [client]));
+  const { data, error } = useLoad(useCallback(() => Promise.all([kit.backend.openGroups?.(), client.groups()]), [kit, client]));
   const [filter, setFilter] = useState('');
   const [failure, setFailure] = useState('');
   const [open, joined = []] = data ?? [];
   const shown = open?.groups.filter(({ group, title }) => hasWords(`${group} ${title}`, wordsOf(filter)));
   const enter = async (group: string): Promise<void> => {
-    if (!joined.includes(group)) await client.join(group).catch(explainJoin);
-    await openGroup(client, group);
+    if (!joined.includes(group)) await client.join(group).catch((error) => explainJoin(kit, error));
+    await openGroup(kit, group);
   };
   return (
-    <Dialog title="Browse groups">
+    <Dialog title={kit.t('Browse groups')}>
       <input
         type="search"
         dir="auto"
-        aria-label="Find a group"
-        placeholder="Find a group"
+        aria-label={kit.t('Find a group')}
+        placeholder={kit.t('Find a group')}
         value={filter}
         onChange={(event) => setFilter(event.currentTarget.value)}
       />
       <ul className="groups">
         {shown?.map(({ group, title, topic, members }) => {
-          const action = joined.includes(group) ? 'Open' : 'Join';
+          const isMember = joined.includes(group);
           return (
             <li key={group}>
               <Tile text={title || group} hue={hueOf(group)} />
               <strong dir="auto">{title || group}</strong>
               <small>
-                {plural(members, 'member')}
+                {kit.t('{count} members', { count: members })}
                 {topic && ' · '}
                 <bdi>{topic}</bdi>
               </small>
               <button
                 type="button"
-                className={action === 'Join' ? 'button primary' : 'button'}
-                aria-label={`${action} ${title || group}`}
-                onClick={() => enter(group).catch((cause) => setFailure(describe(cause)))}
+                className={isMember ? 'button' : 'button primary'}
+                aria-label={kit.t(isMember ? 'Open {name}' : 'Join {name}', { name: title || group })}
+                onClick={() => enter(group).catch((cause) => setFailure(kit.describe(cause)))}
               >
-                {action}
+                {isMember ? kit.t('Open') : kit.t('Join')}
               </button>
             </li>
           );
         })}
       </ul>
       <p className="empty">
-        {shown ? (open?.more ? 'There are more groups than this list can show.' : shown.length === 0 && NO_OPEN_GROUP) : !error && 'Loading…'}
+        {shown
+          ? open?.more
+            ? kit.t('There are more groups than this list can show.')
+            : shown.length === 0 && kit.t(NO_OPEN_GROUP)
+          : !error && kit.t('Loading…')}
       </p>
       <p className="form-error" role="alert">
         {failure || error}
       </p>
       <footer>
-        <button type="button" className="button" onClick={() => openOverlay(<CreateGroup />)}>
-          Create a group
+        <button type="button" className="button" onClick={() => kit.openOverlay(<CreateGroup />)}>
+          {kit.t('Create a group')}
         </button>
       </footer>
     </Dialog>
@@ -105,79 +110,90 @@ export function BrowseGroups(): ReactElement {
 }
 
 /** The cluster compares only exact names, not titles, and lets a creator create the same group again. */
-async function isTaken(client: Client, name: string): Promise<boolean> {
-  const open = (await openGroups()).groups.flatMap(({ group, title }) => [group, title]);
-  const joined = client.list.snapshot.flatMap(({ group, groupTitle }) => [group, groupTitle]);
+async function isTaken(kit: Kit, name: string): Promise<boolean> {
+  const open = (await kit.backend.openGroups?.())?.groups.flatMap(({ group, title }) => [group, title]) ?? [];
+  const joined = kit.client.list.snapshot.flatMap(({ group, groupTitle }) => [group, groupTitle]);
   return [...open, ...joined].some((other) => isSameName(other, name));
 }
 
 export function CreateGroup(): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const attempted = useRef('');
   // Each step is idempotent, so submitting again completes a group that a failure has left unfinished.
   const create = async (fields: Fields): Promise<void> => {
-    const [group, topic] = [checkName(fields('name')), fields('topic').trim()];
-    if (group !== attempted.current && (await isTaken(client, group))) throw new AppError(GROUP_EXISTS);
+    const [group, topic] = [checkName(kit, fields('name')), fields('topic').trim()];
+    if (group !== attempted.current && (await isTaken(kit, group))) throw new AppError(kit.t(GROUP_EXISTS));
     attempted.current = group;
     const closed = fields('private') !== '';
     await client
       .createGroup(group, { closed })
       // A cluster without private groups still creates open ones.
       .catch((error: ThrongError) => (!closed && error.code === 'not_supported' ? client.createGroup(group) : Promise.reject(error)))
-      .catch(explain('already_exists', GROUP_EXISTS));
-    await Promise.all([client.createChannel(group, FIRST_CHANNEL), allowMemberList(group), topic && client.setGroupProfile(group, { topic })]);
-    navigate({ group, channel: FIRST_CHANNEL });
+      .catch(explain('already_exists', kit.t(GROUP_EXISTS)));
+    await Promise.all([client.createChannel(group, FIRST_CHANNEL), kit.backend.allowMemberList?.(group), topic && client.setGroupProfile(group, { topic })]);
+    kit.navigate({ group, channel: FIRST_CHANNEL });
   };
   return (
-    <FormDialog title="Create a group" action="Create" submit={create}>
-      <Field label="Name" name="name" hint="You will be its moderator." required />
-      <Field label="Description (optional)" name="topic" maxLength={TOPIC_CHARS_MAX} />
+    <FormDialog title={kit.t('Create a group')} action={kit.t('Create')} submit={create}>
+      <Field label={kit.t('Name')} name="name" hint={kit.t('You will be its moderator.')} required />
+      <Field label={kit.t('Description (optional)')} name="topic" maxLength={TOPIC_CHARS_MAX} />
       <label className="check">
         <input type="checkbox" name="private" defaultChecked />
-        Private: only for people with an invitation link
+        {kit.t('Private: only for people with an invitation link')}
       </label>
     </FormDialog>
   );
 }
 
 export function CreateChannel({ group }: { group: string }): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const [isPrivate, setPrivate] = useState(false);
   const create = async (fields: Fields): Promise<void> => {
-    const conversation = { group, channel: checkName(fields('name').replace(/^\s*#/, '')) };
+    const conversation = { group, channel: checkName(kit, fields('name').replace(/^\s*#/, '')) };
     if (client.list.snapshot.some((row) => row.group === group && isSameName(row.channel, conversation.channel)))
-      throw new AppError('A channel with this name exists already.');
-    if (isPrivate) await createPrivateChannel(client.user, conversation, await resolveNames(client, [group], namesIn(fields('members'))));
+      throw new AppError(kit.t('A channel with this name exists already.'));
+    if (isPrivate) await kit.backend.createPrivateChannel?.(conversation, await resolveNames(kit, [group], namesIn(fields('members'))));
     else
       await client
         .createChannel(group, conversation.channel)
-        .catch(explain('forbidden', 'You cannot create this channel: its name is taken, or you lack the permission.'));
-    navigate(conversation);
+        .catch(explain('forbidden', kit.t('You cannot create this channel: its name is taken, or you lack the permission.')));
+    kit.navigate(conversation);
   };
   return (
-    <FormDialog title="Create a channel" action="Create" submit={create}>
-      <Field label="Name" name="name" required />
-      <label className="check">
-        <input type="checkbox" name="private" checked={isPrivate} onChange={(event) => setPrivate(event.currentTarget.checked)} />
-        Private: only for people you add
-      </label>
+    <FormDialog title={kit.t('Create a channel')} action={kit.t('Create')} submit={create}>
+      <Field label={kit.t('Name')} name="name" required />
+      {kit.backend.createPrivateChannel && (
+        <label className="check">
+          <input type="checkbox" name="private" checked={isPrivate} onChange={(event) => setPrivate(event.currentTarget.checked)} />
+          {kit.t('Private: only for people you add')}
+        </label>
+      )}
       {isPrivate && (
-        <PeopleField groups={[group]} label="People to add (optional)" name="members" hint="User names of members of the group, separated by commas." />
+        <PeopleField groups={[group]} label={kit.t('People to add (optional)')} name="members" hint={kit.t('Members of the group, separated by commas.')} />
       )}
     </FormDialog>
   );
 }
 
 export function StartDirectChat(): ReactElement {
+  const kit = useKit();
   const client = useClient();
   const groups = client.list.snapshot.filter((row) => !row.peer).map((row) => row.group);
   const start = async (fields: Fields): Promise<void> => {
-    const [other = ''] = await resolveNames(client, groups, [checkName(fields('name').replace(/^\s*@/, ''))]);
-    await startChat(client, other);
+    const [other = ''] = await resolveNames(kit, groups, [checkName(kit, fields('name').replace(/^\s*@/, ''))]);
+    await startChat(kit, other);
   };
   return (
-    <FormDialog title="New direct message" action="Open" submit={start}>
-      <PeopleField groups={groups} label="User name" name="name" hint="You can also click a name in a channel or in its member list." required />
+    <FormDialog title={kit.t('New direct message')} action={kit.t('Open')} submit={start}>
+      <PeopleField
+        groups={groups}
+        label={kit.options.showUserNames ? kit.t('User name') : kit.t('Name')}
+        name="name"
+        hint={kit.t('You can also click a name in a channel or in its member list.')}
+        required
+      />
     </FormDialog>
   );
 }

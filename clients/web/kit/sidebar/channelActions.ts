@@ -1,74 +1,83 @@
 // The actions on a channel, for its header and its row.
-import type { Client, Listed } from '@throng/client';
+import type { Listed } from '@throng/client';
 import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff, X } from 'lucide-react';
-import { changeAccess } from '../../page/src/site.ts';
-import { navigate, route, urlOf } from '../../page/src/state/route.ts';
+import type { Kit } from '../kit.ts';
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
 import { isMuted, isMutedByChoice, LEVEL_NAMES } from '../notifications/levels.ts';
 import { mute, unmute } from '../notifications/mutes.ts';
 import { blockAction } from '../people/direct.ts';
+import { nameOf } from '../people/person.ts';
 import { countsOf, isCounted, withoutHidden } from '../state/unread.ts';
 import { confirm } from '../ui/Form.tsx';
 import type { MenuItems } from '../ui/Menu.tsx';
-import { copy, showNotice } from '../ui/Toasts.tsx';
+import { copy } from '../ui/Toasts.tsx';
 
 const HOUR_MS = 3_600_000;
 
 /** Leaves the view if it shows the given group, or the given channel of it. */
-export function leaveView(group: string, channel?: string): void {
-  const view = route.get();
-  if (typeof view === 'object' && 'channel' in view && view.group === group && (channel ?? view.channel) === view.channel) navigate('home');
+export function leaveView(kit: Kit, group: string, channel?: string): void {
+  const view = kit.route.get();
+  if (typeof view === 'object' && 'channel' in view && view.group === group && (channel ?? view.channel) === view.channel) kit.navigate('home');
 }
 
-async function markLastUnread(client: Client, { group, channel }: Listed): Promise<void> {
-  let { entries } = await client.history(group, channel, { limit: 100 });
+async function markLastUnread(kit: Kit, { group, channel }: Listed): Promise<void> {
+  let { entries } = await kit.client.history(group, channel, { limit: 100 });
   const before = entries[0]?.seq;
-  if (before && !entries.some((entry) => isCounted(entry, client))) {
-    ({ entries } = await client.history(group, channel, { before, limit: 100, skipPublications: true, skipRemoved: true }));
+  if (before && !entries.some((entry) => isCounted(entry, kit.client))) {
+    ({ entries } = await kit.client.history(group, channel, { before, limit: 100, skipPublications: true, skipRemoved: true }));
   }
-  const last = (await withoutHidden(client, { group, channel }, entries)).findLast((entry) => isCounted(entry, client));
-  if (last) await client.markUnread(group, channel, { epoch: last.position.epoch, seq: last.seq - 1 });
-  else showNotice('There is no recent message from somebody else.');
+  const last = (await withoutHidden(kit.client, { group, channel }, entries)).findLast((entry) => isCounted(entry, kit.client));
+  if (last) await kit.client.markUnread(group, channel, { epoch: last.position.epoch, seq: last.seq - 1 });
+  else kit.showNotice(kit.t('There is no recent message from somebody else.'));
 }
 
 /** A channel has one setting, so a mute replaces the user's level for it. */
-async function muteChannel(client: Client, { group, channel, level, rule }: Listed, forMs?: number): Promise<void> {
-  await mute(client, { group, channel }, forMs);
-  if (rule === 'channel_setting') showNotice(`The mute replaces your choice “${LEVEL_NAMES[level]}”. Afterwards, the default applies.`);
+async function muteChannel(kit: Kit, { group, channel, level, rule }: Listed, forMs?: number): Promise<void> {
+  await mute(kit, { group, channel }, forMs);
+  if (rule === 'channel_setting')
+    kit.showNotice(kit.t('The mute replaces your choice “{level}”. Afterwards, the default applies.', { level: kit.t(LEVEL_NAMES[level]) }));
 }
 
-export function openChannelLevel(row: Listed): void {
-  openLevelDialog({ group: row.group, channel: row.channel, title: row.peer || row.title || row.channel });
+export function openChannelLevel(kit: Kit, row: Listed): void {
+  openLevelDialog(kit, { group: row.group, channel: row.channel, title: nameOf(kit, row.peer) || row.title || row.channel });
 }
 
-export function channelActions(client: Client, row: Listed): MenuItems {
+export function channelActions(kit: Kit, row: Listed): MenuItems {
   const { group, channel, epoch, head, pinned } = row;
   const conversation = { group, channel };
   const leave = async (): Promise<void> => {
-    await changeAccess(client.user, conversation, [], [client.user]);
-    leaveView(group, channel);
+    await kit.backend.changeAccess?.(conversation, [], [kit.client.user]);
+    leaveView(kit, group, channel);
   };
   const close = async (): Promise<void> => {
-    await client.hideChannel(group, channel);
-    leaveView(group, channel);
+    await kit.client.hideChannel(group, channel);
+    leaveView(kit, group, channel);
   };
   return [
-    { label: pinned ? 'Unpin' : 'Pin', icon: pinned ? PinOff : Pin, run: () => client.pin(group, channel, !pinned) },
-    countsOf(row).unread > 0
-      ? { label: 'Mark read', icon: CheckCheck, run: () => client.markRead(group, channel, { epoch, seq: head }) }
-      : { label: 'Mark unread', icon: MailWarning, run: () => markLastUnread(client, row) },
-    isMutedByChoice(row) && { label: 'Unmute', icon: BellRing, run: () => unmute(client, conversation) },
-    !isMuted(row) && { label: 'Mute for 1 hour', icon: BellOff, run: () => muteChannel(client, row, HOUR_MS) },
-    !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => muteChannel(client, row) },
-    { label: 'Notifications', icon: Bell, run: () => openChannelLevel(row) },
-    !row.peer && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(conversation), 'Link copied.') },
-    row.peer !== '' && { label: 'Close chat', icon: X, run: close },
-    row.peer !== '' && blockAction(client, row.peer),
-    row.private && {
-      label: 'Leave channel',
-      icon: LogOut,
-      isDangerous: true,
-      run: () => confirm(`Leave ${row.title || channel}?`, 'It is private, so a member would have to add you again.', 'Leave', leave),
-    },
+    { label: pinned ? kit.t('Unpin') : kit.t('Pin'), icon: pinned ? PinOff : Pin, run: () => kit.client.pin(group, channel, !pinned) },
+    countsOf(kit, row).unread > 0
+      ? { label: kit.t('Mark read'), icon: CheckCheck, run: () => kit.client.markRead(group, channel, { epoch, seq: head }) }
+      : { label: kit.t('Mark unread'), icon: MailWarning, run: () => markLastUnread(kit, row) },
+    isMutedByChoice(kit, row) && { label: kit.t('Unmute'), icon: BellRing, run: () => unmute(kit, conversation) },
+    !isMuted(kit, row) && { label: kit.t('Mute for 1 hour'), icon: BellOff, run: () => muteChannel(kit, row, HOUR_MS) },
+    !isMuted(kit, row) && { label: kit.t('Mute until I unmute'), icon: BellOff, run: () => muteChannel(kit, row) },
+    { label: kit.t('Notifications'), icon: Bell, run: () => openChannelLevel(kit, row) },
+    !row.peer && kit.options.hrefOf && { label: kit.t('Copy link'), icon: Link2, run: () => copy(kit, kit.urlOf(conversation), kit.t('Link copied.')) },
+    row.peer !== '' && { label: kit.t('Close chat'), icon: X, run: close },
+    row.peer !== '' && blockAction(kit, row.peer),
+    row.private &&
+      kit.backend.changeAccess && {
+        label: kit.t('Leave channel'),
+        icon: LogOut,
+        isDangerous: true,
+        run: () =>
+          confirm(
+            kit,
+            kit.t('Leave {name}?', { name: row.title || channel }),
+            kit.t('It is private, so a member would have to add you again.'),
+            kit.t('Leave'),
+            leave,
+          ),
+      },
   ];
 }

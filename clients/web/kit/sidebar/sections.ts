@@ -1,8 +1,9 @@
 // Arranges the channel list into sections: pinned channels, direct chats (newest first), and one for each group.
 import type { Listed, Profile } from '@throng/client';
-import { keyOf } from '../../page/src/state/session.ts';
 import { labelOf } from '../format.ts';
+import type { Kit } from '../kit.ts';
 import { hasWords, wordsOf } from '../search.ts';
+import { keyOf } from '../state/session.ts';
 
 export interface Section {
   kind: 'section';
@@ -30,11 +31,11 @@ const rankOf = ({ channel, title }: Listed): string => (LEADING.includes(channel
 export function findRows(rows: readonly Listed[], filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly Listed[] {
   const words = wordsOf(filter);
   if (words.length === 0) return rows;
-  return rows.filter((row) => hasWords(`${labelOf(row)} ${profiles?.get(row.peer)?.displayName ?? ''}`, words));
+  return rows.filter((row) => hasWords(`${labelOf(row, row.peer)} ${profiles?.get(row.peer)?.displayName ?? ''}`, words));
 }
 
 /** A collapsed section still shows the rows for which `stays` holds. */
-export function itemsOf(rows: readonly Listed[], collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
+export function itemsOf(kit: Kit, rows: readonly Listed[], collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
   const section = (key: string, title: string, group?: string): Section => ({
     kind: 'section',
     key,
@@ -43,7 +44,7 @@ export function itemsOf(rows: readonly Listed[], collapsed: readonly string[], s
     isCollapsed: collapsed.includes(key),
     rows: [],
   });
-  const [pinned, direct] = [section('pinned', 'Pinned'), section('direct', 'Direct messages')];
+  const [pinned, direct] = [section('pinned', kit.t('Pinned')), section('direct', kit.t('Direct messages'))];
   const groups = new Map<string, Section>();
   for (const row of rows) {
     const own = row.peer ? direct : (groups.get(row.group) ?? section(`group ${row.group}`, row.groupTitle || row.group, row.group));

@@ -1,9 +1,9 @@
 // The app's views of a channel and of the user's state in a thread.
 import type { UserThread } from '@throng/client';
 import { type ChatSnapshot, useChat, useThreadList } from '@throng/client/react';
-import type { ConversationId } from '../../page/src/site.ts';
-import type { ThreadId } from '../../page/src/state/route.ts';
-import { keyOf } from '../../page/src/state/session.ts';
+import type { ConversationId } from '../options.ts';
+import type { ThreadId } from './route.ts';
+import { keyOf } from './session.ts';
 
 /** The SDK skips a long thread in history only while all chats of the channel hide replies, so every component opens it this way. */
 export const useChannel = ({ group, channel }: ConversationId): ChatSnapshot => useChat(group, channel, { hideReplies: true });

@@ -1,14 +1,17 @@
 // Whether the user can be looking at this window.
 import { useCallback, useEffect, useLayoutEffect, useRef } from 'react';
 
-/** After one of these events, a dialog or a panel may have stopped covering an element. */
-const REVEAL_EVENTS = ['focusin', 'click', 'keyup'];
+/** After one of these events, a dialog or a panel may have stopped covering an element, or the page may have scrolled to it. */
+const REVEAL_EVENTS = ['focusin', 'click', 'keyup', 'scroll'];
 
 export const isPageFocused = (): boolean => document.visibilityState === 'visible' && document.hasFocus();
 
-/** Whether the user can be looking at an element: neither a dialog nor, at phone width, a panel covers it. */
-export const isInView = (element: Element): boolean =>
-  isPageFocused() && !document.querySelector('dialog:not(.popover)') && getComputedStyle(element).visibility === 'visible';
+/** Whether the user can be looking at an element: it is on screen, and neither a dialog nor, in a narrow box, a panel covers it. */
+export function isInView(element: Element): boolean {
+  const { top, bottom, height } = element.getBoundingClientRect();
+  const isCovered = element.closest('.throng')?.querySelector('dialog:not(.popover)') || getComputedStyle(element).visibility !== 'visible';
+  return isPageFocused() && height > 0 && bottom > 0 && top < innerHeight && !isCovered;
+}
 
 /** Calls `onFocus` whenever the page regains focus. */
 export function usePageFocus(onFocus: () => void): void {

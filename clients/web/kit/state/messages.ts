@@ -2,10 +2,10 @@
 import type { Entry, Listed, Position } from '@throng/client';
 import { useChannelList, useClient } from '@throng/client/react';
 import { useCallback, useMemo } from 'react';
-import type { ConversationId } from '../../page/src/site.ts';
-import { keyOf } from '../../page/src/state/session.ts';
+import type { ConversationId } from '../options.ts';
 import { type LoadState, useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
+import { keyOf } from './session.ts';
 import { withoutHidden } from './unread.ts';
 
 /** The row of a busy channel changes all the time, and each change costs two requests. */

@@ -1,4 +1,4 @@
-// Observable values outside the component tree, optionally persisted in Web Storage.
+// Observable values outside the component tree, and checks for values from Web Storage.
 import { useSyncExternalStore } from 'react';
 
 export class Store<T> {
@@ -22,9 +22,6 @@ export class Store<T> {
 
 export const useStore = <T>(store: Store<T>): T => useSyncExternalStore(store.subscribe, store.get);
 
-/** Whether a write to Web Storage has failed, so that values last only until the page closes. */
-export const isStorageFull = new Store(false);
-
 /** Whether a value has the type of an example. It may have more fields; all items of an array are like the example's first. */
 export function hasShapeOf<T>(value: unknown, example: T): value is T {
   if (Array.isArray(example)) return Array.isArray(value) && value.every((item) => hasShapeOf(item, example[0]));
@@ -33,33 +30,3 @@ export function hasShapeOf<T>(value: unknown, example: T): value is T {
 }
 
 export const stringsOf = (stored: unknown): string[] => (hasShapeOf(stored, ['']) ? stored : []);
-
-/**
- * A store of JSON that survives a reload. In `localStorage`, all windows share it.
- * `validate` makes a value of whatever is stored: it may be missing, or from another version of the app.
- */
-export function persisted<T>(storage: Storage, name: string, validate: (stored: unknown) => T): Store<T> {
-  const read = (): T => {
-    try {
-      return validate(JSON.parse(storage.getItem(name) ?? ''));
-    } catch {
-      return validate(undefined);
-    }
-  };
-  const store = new Store(read());
-  let isReading = false;
-  store.subscribe(() => {
-    try {
-      if (!isReading) storage.setItem(name, JSON.stringify(store.get()));
-    } catch {
-      isStorageFull.set(true);
-    }
-  });
-  window.addEventListener('storage', (event) => {
-    if (event.storageArea !== storage || event.key !== name) return;
-    isReading = true;
-    store.set(read());
-    isReading = false;
-  });
-  return store;
-}

@@ -1,7 +1,7 @@
 // Forms that wait for the server. After a failure they show the reason and keep the input.
 import { type InputHTMLAttributes, type ReactElement, type ReactNode, type SelectHTMLAttributes, type SyntheticEvent, useRef, useState } from 'react';
-import { describe } from '../errors.ts';
-import { closeOverlay, Dialog, openOverlay } from './Overlay.tsx';
+import { type Kit, useKit } from '../kit.ts';
+import { Dialog } from './Overlay.tsx';
 
 /** Returns the value of a field by its name. */
 export type Fields = (name: string) => string;
@@ -9,6 +9,7 @@ export type Fields = (name: string) => string;
 type Submit = (fields: Fields) => Promise<unknown>;
 
 export function useSubmit(submit: Submit): { onSubmit: (event: SyntheticEvent<HTMLFormElement>) => void; isBusy: boolean; error: string } {
+  const kit = useKit();
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState('');
   const onSubmit = (event: SyntheticEvent<HTMLFormElement>): void => {
@@ -18,7 +19,7 @@ export function useSubmit(submit: Submit): { onSubmit: (event: SyntheticEvent<HT
     setBusy(true);
     setError('');
     submit((name) => String(data.get(name) ?? ''))
-      .catch((failure) => setError(describe(failure)))
+      .catch((failure) => setError(kit.describe(failure)))
       .finally(() => setBusy(false));
   };
   return { onSubmit, isBusy, error };
@@ -34,11 +35,12 @@ interface FormDialogProps {
 }
 
 export function FormDialog({ title, action, isDangerous = false, submit, children }: FormDialogProps): ReactElement {
+  const kit = useKit();
   const form = useRef<HTMLFormElement>(null);
   const { onSubmit, isBusy, error } = useSubmit(async (fields) => {
     await submit(fields);
     // The user may have opened another dialog meanwhile.
-    if (form.current) closeOverlay();
+    if (form.current) kit.closeOverlay();
   });
   return (
     <Dialog title={title}>
@@ -48,8 +50,8 @@ export function FormDialog({ title, action, isDangerous = false, submit, childre
           {error}
         </p>
         <footer>
-          <button type="button" className="button" onClick={closeOverlay}>
-            Cancel
+          <button type="button" className="button" onClick={kit.closeOverlay}>
+            {kit.t('Cancel')}
           </button>
           <button type="submit" className={`button ${isDangerous ? 'danger' : 'primary'}`} aria-busy={isBusy} data-initial-focus>
             {action}
@@ -61,8 +63,8 @@ export function FormDialog({ title, action, isDangerous = false, submit, childre
 }
 
 /** Asks before a destructive action. */
-export function confirm(title: string, consequence: string, action: string, run: () => Promise<unknown>): void {
-  openOverlay(
+export function confirm(kit: Kit, title: string, consequence: string, action: string, run: () => Promise<unknown>): void {
+  kit.openOverlay(
     <FormDialog title={title} action={action} isDangerous submit={run}>
       <p>{consequence}</p>
     </FormDialog>,
@@ -128,9 +130,10 @@ export function Choices({ legend, name, options, initial = Object.keys(options)[
 
 /** Stands in for content that is loading, or has failed to. */
 export function Loading({ error }: { error: string | undefined }): ReactElement {
+  const kit = useKit();
   return (
     <p className={error ? 'form-error' : 'empty'} role="status">
-      {error ?? 'Loading…'}
+      {error ?? kit.t('Loading…')}
     </p>
   );
 }

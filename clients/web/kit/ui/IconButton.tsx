@@ -1,8 +1,8 @@
-import type { LucideIcon } from 'lucide-react';
 import type { ButtonHTMLAttributes, ReactElement } from 'react';
+import type { Action } from '../options.ts';
 
 interface Props extends ButtonHTMLAttributes<HTMLButtonElement> {
-  icon: LucideIcon;
+  icon: NonNullable<Action['icon']>;
   /** The accessible name and the tooltip. */
   label: string;
 }

@@ -1,13 +1,18 @@
 import type { AnchorHTMLAttributes, MouseEvent, ReactElement } from 'react';
-import type { Route } from '../../page/src/state/path.ts';
-import { hrefOf, navigate } from '../../page/src/state/route.ts';
+import { useKit } from '../kit.ts';
+import type { Route } from '../options.ts';
+import { copyOf } from '../state/route.ts';
 
-/** An anchor that leads to a view of the app. A modified click opens a tab, as usual. */
+/** An anchor that leads to a view. If the host gives views an address, a modified click opens a tab, as usual. */
 export function Link({ to, ...rest }: AnchorHTMLAttributes<HTMLAnchorElement> & { to: Route }): ReactElement {
+  const kit = useKit();
+  const href = kit.options.hrefOf?.(copyOf(to));
   const onClick = (event: MouseEvent): void => {
-    if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    if (href && (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) return;
     event.preventDefault();
-    navigate(to);
+    kit.navigate(to);
   };
-  return <a href={hrefOf(to)} onClick={onClick} {...rest} />;
+  // Without an address, an anchor has neither a role nor keyboard support.
+  const fallback: typeof rest = href ? {} : { role: 'link', tabIndex: 0, onKeyDown: (event) => event.key === 'Enter' && event.currentTarget.click() };
+  return <a href={href} onClick={onClick} {...fallback} {...rest} />;
 }

@@ -1,23 +1,15 @@
-import type { LucideIcon } from 'lucide-react';
 import type { KeyboardEvent, MouseEvent, ReactElement } from 'react';
-import { closeOverlay, Modal, openOverlay } from './Overlay.tsx';
-import { showError } from './Toasts.tsx';
+import { type Kit, useKit } from '../kit.ts';
+import type { Action } from '../options.ts';
+import { Modal } from './Overlay.tsx';
 
-export interface MenuItem {
-  label: string;
-  icon: LucideIcon;
-  /** A rejection is shown as an error. */
-  run: () => unknown;
-  isDangerous?: boolean;
-}
-
-/** `false` stands for an item that does not apply. */
-export type MenuItems = (MenuItem | false)[];
+/** `false` and `undefined` stand for an item that does not apply. */
+export type MenuItems = (Action | false | undefined)[];
 
 export const anchorOf = (event: MouseEvent): DOMRect => event.currentTarget.getBoundingClientRect();
 
-export function openMenu(anchor: DOMRect, label: string, items: MenuItems): void {
-  openOverlay(
+export function openMenu(kit: Kit, anchor: DOMRect, label: string, items: MenuItems): void {
+  kit.openOverlay(
     <Modal label={label} className="popover" anchor={anchor}>
       <Menu label={label} items={items} />
     </Modal>,
@@ -25,8 +17,9 @@ export function openMenu(anchor: DOMRect, label: string, items: MenuItems): void
 }
 
 export function Menu({ label, items }: { label: string; items: MenuItems }): ReactElement {
-  const choose = async (item: MenuItem): Promise<void> => {
-    closeOverlay();
+  const kit = useKit();
+  const choose = async (item: Action): Promise<void> => {
+    kit.closeOverlay();
     await item.run();
   };
   return (
@@ -34,8 +27,14 @@ export function Menu({ label, items }: { label: string; items: MenuItems }): Rea
       {items.map(
         (item) =>
           item && (
-            <button key={item.label} type="button" role="menuitem" className={item.isDangerous ? 'danger' : ''} onClick={() => choose(item).catch(showError)}>
-              <item.icon size={16} />
+            <button
+              key={item.label}
+              type="button"
+              role="menuitem"
+              className={item.isDangerous ? 'danger' : ''}
+              onClick={() => choose(item).catch(kit.showError)}
+            >
+              {item.icon ? <item.icon size={16} /> : <span className="no-icon" />}
               {item.label}
             </button>
           ),

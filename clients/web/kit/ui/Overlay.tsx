@@ -1,31 +1,17 @@
-// Dialogs and popovers, one at a time. They are native modal dialogs, which trap the focus, close on Escape and restore the focus.
+// Dialogs and popovers, one at a time. They are native dialogs, which restore the focus. They block only their own box, unless that is the whole page.
 import { X } from 'lucide-react';
-import { Fragment, type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
-import { flushSync } from 'react-dom';
-import { closeOnBack, route } from '../../page/src/state/route.ts';
-import { Store, useStore } from '../state/store.ts';
+import { Fragment, type KeyboardEvent, type MouseEvent, type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
+import { useKit } from '../kit.ts';
+import { useStore } from '../state/store.ts';
 import { IconButton } from './IconButton.tsx';
+import { isComposing } from './keys.ts';
 
 const MARGIN_PX = 8;
 
-/** Outside the tree of its opener, which a virtual list may unmount. */
-const overlay = new Store<{ id: number; content: ReactNode } | undefined>(undefined);
-let lastId = 0;
-
-route.subscribe(() => overlay.set(undefined));
-
-export function openOverlay(content: ReactNode): void {
-  closeOverlay();
-  lastId += 1;
-  overlay.set({ id: lastId, content });
-}
-
-/** Synchronous, so that the caller can move the focus afterwards. */
-export const closeOverlay = (): void => flushSync(() => overlay.set(undefined));
-
 export function Overlay(): ReactNode {
-  const current = useStore(overlay);
-  return current && <Fragment key={current.id}>{current.content}</Fragment>;
+  const kit = useKit();
+  const current = useStore(kit.provider.overlay);
+  return current?.box === kit.box && <Fragment key={current.id}>{current.content}</Fragment>;
 }
 
 interface ModalProps {
@@ -37,52 +23,69 @@ interface ModalProps {
 }
 
 export function Modal({ label, className, anchor, children }: ModalProps): ReactElement {
+  const kit = useKit();
   const ref = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const dialog = ref.current as HTMLDialogElement;
-    dialog.showModal();
-    dialog.querySelector<HTMLElement>('[data-initial-focus], input, textarea')?.focus();
-    const observer = new ResizeObserver(() => anchor && positionPopover(dialog, anchor));
+    const box = dialog.closest('.throng') as HTMLElement;
+    const panes = box.firstElementChild as HTMLElement;
+    const abort = new AbortController();
+    if (kit.options.fillsPage) dialog.showModal();
+    else {
+      dialog.show();
+      panes.inert = true;
+      // A menu also closes on a press in the host's page, which still receives it.
+      if (anchor) addEventListener('pointerdown', (event) => event.composedPath().includes(box) || kit.closeOverlay(), { signal: abort.signal });
+    }
+    dialog.querySelector<HTMLElement>('[data-initial-focus], input, textarea')?.focus({ preventScroll: true });
+    const observer = new ResizeObserver(() => anchor && positionPopover(dialog, anchor, box.getBoundingClientRect()));
     observer.observe(dialog);
     return () => {
+      abort.abort();
       observer.disconnect();
+      panes.inert = false;
       dialog.close();
     };
-  }, [anchor]);
-  useLayoutEffect(() => closeOnBack(closeOverlay), []);
+  }, [kit, anchor]);
+  useLayoutEffect(() => kit.options.onCover?.(kit.closeOverlay), [kit]);
+  // The content fills the dialog, so only a press on a backdrop targets the element itself.
+  const onMouseDown = (event: MouseEvent): void => {
+    if (event.target !== event.currentTarget) return;
+    event.preventDefault();
+    kit.closeOverlay();
+  };
+  // Only a modal dialog closes on Escape by itself.
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key !== 'Escape' || kit.options.fillsPage || isComposing(event)) return;
+    event.stopPropagation();
+    kit.closeOverlay();
+  };
   return (
-    <dialog
-      ref={ref}
-      className={className}
-      aria-label={label}
-      onCancel={closeOverlay}
-      // The content fills the dialog, so only a press on the backdrop targets the dialog itself.
-      onMouseDown={(event) => {
-        if (event.target !== ref.current) return;
-        event.preventDefault();
-        closeOverlay();
-      }}
-    >
-      <div>{children}</div>
-    </dialog>
+    <>
+      <div className="backdrop" aria-hidden onMouseDown={onMouseDown} />
+      <dialog ref={ref} className={className} aria-label={label} tabIndex={-1} onCancel={kit.closeOverlay} onMouseDown={onMouseDown} onKeyDown={onKeyDown}>
+        <div>{children}</div>
+      </dialog>
+    </>
   );
 }
 
-/** Places a popover below its anchor, or above it if there is no room, and within the window. */
-function positionPopover(dialog: HTMLElement, anchor: DOMRect): void {
+/** Places a popover below its anchor, or above it if there is no room, and within the box. */
+function positionPopover(dialog: HTMLElement, anchor: DOMRect, box: DOMRect): void {
   const { offsetWidth: width, offsetHeight: height } = dialog;
-  const left = anchor.left > innerWidth / 2 ? anchor.right - width : anchor.left;
-  const top = anchor.bottom + height + MARGIN_PX > innerHeight ? anchor.top - height - 4 : anchor.bottom + 4;
-  dialog.style.left = `${Math.max(MARGIN_PX, Math.min(left, innerWidth - width - MARGIN_PX))}px`;
-  dialog.style.top = `${Math.max(MARGIN_PX, top)}px`;
+  const left = anchor.left - box.left > box.width / 2 ? anchor.right - width : anchor.left;
+  const top = anchor.bottom + height + MARGIN_PX > box.bottom ? anchor.top - height - 4 : anchor.bottom + 4;
+  dialog.style.left = `${Math.max(MARGIN_PX, Math.min(left - box.left, box.width - width - MARGIN_PX))}px`;
+  dialog.style.top = `${Math.max(MARGIN_PX, top - box.top)}px`;
 }
 
 export function Dialog({ title, children }: { title: string; children: ReactNode }): ReactElement {
+  const kit = useKit();
   return (
     <Modal label={title} className="dialog">
       <header>
         <h2 dir="auto">{title}</h2>
-        <IconButton icon={X} label="Close" onClick={closeOverlay} />
+        <IconButton icon={X} label={kit.t('Close')} onClick={kit.closeOverlay} />
       </header>
       {children}
     </Modal>

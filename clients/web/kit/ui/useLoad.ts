@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'react';
-import { describe } from '../errors.ts';
+import { useKit } from '../kit.ts';
 
 export interface LoadState<T> {
   /** The last result, which stays while the next one loads. */
@@ -10,16 +10,17 @@ export interface LoadState<T> {
 
 /** Runs `load` on mount and whenever its identity changes, and ignores outdated results. */
 export function useLoad<T>(load: () => Promise<T>): LoadState<T> {
+  const kit = useKit();
   const [state, setState] = useState<LoadState<T>>({});
   useEffect(() => {
     let isCurrent = true;
     load().then(
       (data) => isCurrent && setState({ data }),
-      (error) => isCurrent && setState(({ data }) => ({ data, error: describe(error) })),
+      (error) => isCurrent && setState(({ data }) => ({ data, error: kit.describe(error) })),
     );
     return () => {
       isCurrent = false;
     };
-  }, [load]);
+  }, [kit, load]);
   return state;
 }

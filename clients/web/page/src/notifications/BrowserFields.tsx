@@ -1,13 +1,15 @@
 // The settings of this browser, which apply at once: its permission for notifications, and the switch for push.
+
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useId, useState } from 'react';
-import { describe } from '../../../kit/errors.ts';
-import { useStore } from '../../../kit/state/store.ts';
-import { type LoadState, useLoad } from '../../../kit/ui/useLoad.ts';
+import { t } from '../language.ts';
 import { isPushOn, NO_SERVER_KEY, turnPushOff, turnPushOn } from '../push/registration.ts';
 import { isPushSupported } from '../push/subscription.ts';
 import { AppError, webPushKey } from '../site.ts';
 import { pushOwner } from '../state/pushOwner.ts';
+import { controls } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
+import { type LoadState, useLoad } from '../useLoad.ts';
 
 interface PermissionProps {
   /** `undefined` in a browser without notifications. */
@@ -23,27 +25,27 @@ export function BrowserFields(): ReactElement {
     return response;
   };
   return (
-    <>
-      {permission === 'denied' && <p className="note">This browser blocks notifications. Allow them in its settings for this site.</p>}
+    <div className="browser-fields">
+      {permission === 'denied' && <p className="note">{t('This browser blocks notifications. Allow them in its settings for this site.')}</p>}
       {permission === 'default' && (
         <p className="note">
-          This browser shows no notifications yet.{' '}
+          {t('This browser shows no notifications yet.')}{' '}
           <button type="button" className="link" onClick={request}>
-            Turn on notifications
+            {t('Turn on notifications')}
           </button>
         </p>
       )}
       <PushSwitch permission={permission} request={request} />
-    </>
+    </div>
   );
 }
 
 /** The reason why push cannot be turned on, if there is one. */
 function unavailableReasonOf(permission: PermissionProps['permission'], serverKey: LoadState<string | null>): string | undefined {
-  if (!isSecureContext) return 'They need a secure address: HTTPS or localhost.';
-  if (!isPushSupported()) return 'This browser does not support them.';
-  if (serverKey.data === null) return NO_SERVER_KEY;
-  return permission === 'denied' ? 'They need this browser’s permission.' : serverKey.error;
+  if (!isSecureContext) return t('They need a secure address: HTTPS or localhost.');
+  if (!isPushSupported()) return t('This browser does not support them.');
+  if (serverKey.data === null) return t(NO_SERVER_KEY);
+  return permission === 'denied' ? t('They need this browser’s permission.') : serverKey.error;
 }
 
 function PushSwitch({ permission, request }: PermissionProps): ReactElement {
@@ -55,20 +57,22 @@ function PushSwitch({ permission, request }: PermissionProps): ReactElement {
   const [failure, setFailure] = useState('');
   const [isOn, unavailableReason] = [isPushOn(), unavailableReasonOf(permission, serverKey)];
   const turnOn = async (): Promise<void> => {
-    if ((await request()) !== 'granted') throw new AppError('Allow notifications to turn this on.');
+    if ((await request()) !== 'granted') throw new AppError(t('Allow notifications to turn this on.'));
     await turnPushOn(client, serverKey.data as string);
   };
   const toggle = (): void => {
     if (isBusy) return;
     setBusy(true);
     setFailure('');
-    (isOn ? turnPushOff(client) : turnOn()).catch((error) => setFailure(describe(error))).finally(() => setBusy(false));
+    (isOn ? turnPushOff(client) : turnOn()).catch((error) => setFailure(controls.get()?.describe(error) ?? '')).finally(() => setBusy(false));
   };
   const hint =
-    owner && !isOn ? `This browser gets those of ${owner.user}. Turn this on to get yours instead.` : 'Notify me in this browser even when throng is closed.';
+    owner && !isOn
+      ? t('This browser gets those of {name}. Turn this on to get yours instead.', { name: owner.user })
+      : t('Notify me in this browser even when throng is closed.');
   return (
     <div className="push">
-      <label htmlFor={id}>Push notifications</label>
+      <label htmlFor={id}>{t('Push notifications')}</label>
       <button
         type="button"
         role="switch"
@@ -80,7 +84,7 @@ function PushSwitch({ permission, request }: PermissionProps): ReactElement {
         onClick={toggle}
       />
       <small id={`${id}-hint`} role="status">
-        {isBusy && !isOn ? 'Turning on…' : (unavailableReason ?? hint)}
+        {isBusy && !isOn ? t('Turning on…') : (unavailableReason ?? hint)}
       </small>
       <p className="form-error" role="alert">
         {failure}

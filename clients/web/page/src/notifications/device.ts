@@ -2,9 +2,9 @@
 import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
-import { persisted } from '../../../kit/state/store.ts';
 import { dropPush, isPushOn, syncDevice } from '../push/registration.ts';
 import { endSession, endSessionInAllWindows, wasSignedOut } from '../state/session.ts';
+import { persisted } from '../state/store.ts';
 
 /** A device that stays behind is harmless, because its subscription ends. */
 const SIGN_OUT_TIMEOUT_MS = 3_000;

@@ -1,10 +1,10 @@
 // Registers this browser as a device, with a push address while its user has turned push on.
+
 import type { Client } from '@throng/client';
-import { describe } from '../../../kit/errors.ts';
-import { showWarning } from '../../../kit/ui/Toasts.tsx';
-import { AppError, key, webPushKey } from '../site.ts';
+import { t } from '../language.ts';
+import { AppError, describe, key, webPushKey } from '../site.ts';
 import { pushOwner } from '../state/pushOwner.ts';
-import { signedIn } from '../state/session.ts';
+import { controls, signedIn } from '../state/session.ts';
 import { currentSubscription, isPushSupported, subscribe, unsubscribe } from './subscription.ts';
 
 export const NO_SERVER_KEY = 'The server sends no pushes. Start it with “throng up --web-push”.';
@@ -45,11 +45,11 @@ export function dropOwnerlessPush(): Promise<void> {
 async function renewed(): Promise<PushSubscription | null> {
   const serverKey = await webPushKey();
   try {
-    if (!serverKey) throw new AppError(NO_SERVER_KEY);
-    if (Notification.permission !== 'granted') throw new AppError(NO_PERMISSION);
+    if (!serverKey) throw new AppError(t(NO_SERVER_KEY));
+    if (Notification.permission !== 'granted') throw new AppError(t(NO_PERMISSION));
     return await subscribe(serverKey);
   } catch (error) {
-    showWarning(`Push notifications were turned off. ${describe(error)}`);
+    controls.get()?.warn(t('Push notifications were turned off. {reason}', { reason: describe(error) }));
     await dropPush();
     return null;
   }

@@ -1,4 +1,5 @@
 // This browser's Web Push subscription, and the service worker that it belongs to.
+import { t } from '../language.ts';
 import { AppError } from '../site.ts';
 
 /** Without a connection to its push service, a browser may never answer. */
@@ -20,7 +21,7 @@ export function subscribe(serverKey: string): Promise<PushSubscription> {
   return new Promise((resolve, reject) => {
     const fail = (error: unknown): void => {
       console.info(`throng: no push subscription: ${error}`);
-      reject(new AppError(NOT_SUBSCRIBED));
+      reject(new AppError(t(NOT_SUBSCRIBED)));
     };
     const timer = setTimeout(fail, SUBSCRIBE_TIMEOUT_MS, 'timed out');
     findOrCreate(serverKey)

@@ -1,5 +1,5 @@
 // The contract between the service worker and the app's windows.
-import type { Route } from '../state/path.ts';
+import type { Route } from '@throng/client/kit';
 
 /** The Web Lock that marks a window as one of the user who gets the pushes. Chromium's own client ids of locks differ from those of windows. */
 export const lockOf = (windowId: string): string => `throng push window ${windowId}`;

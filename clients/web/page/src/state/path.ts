@@ -1,9 +1,5 @@
 // The part of an address that follows the key. It uses no DOM, so that the service worker can import it.
-import type { Position } from '@throng/client';
-import type { ConversationId, InvitationId } from '../site.ts';
-
-/** With a `thread`, `message` is one of its replies. */
-export type Route = 'home' | 'mentions' | 'threads' | InvitationId | (ConversationId & { thread?: Position | undefined; message?: Position | undefined });
+import type { Route } from '@throng/client/kit';
 
 export function pathOf(to: Route): string {
   if (typeof to === 'string') return to === 'home' ? '' : `/${to}`;

@@ -1,5 +1,5 @@
 // The user who gets this browser's push notifications. A browser has one subscription, while each window has its own user.
-import { hasShapeOf, persisted, type Store } from '../../../kit/state/store.ts';
+import { persisted, type Store } from './store.ts';
 
 interface PushOwner {
   /** The key of the link, which identifies the cluster. */
@@ -7,9 +7,10 @@ interface PushOwner {
   user: string;
 }
 
-export const pushOwner: Store<PushOwner | null> = persisted(localStorage, 'throng push', (stored) =>
-  hasShapeOf(stored, { key: '', user: '' }) ? stored : null,
-);
+export const pushOwner: Store<PushOwner | null> = persisted(localStorage, 'throng push', (stored) => {
+  const { key, user } = (stored ?? {}) as Partial<PushOwner>;
+  return typeof key === 'string' && typeof user === 'string' ? { key, user } : null;
+});
 
 /** Set in a window that a notification has opened. The service worker knows neither key nor user, so its addresses begin with `#/`. */
 export const openedFromPush: PushOwner | null = location.hash.startsWith('#/') ? pushOwner.get() : null;

@@ -1,13 +1,13 @@
 // The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/threads` or `#KEY/group/channel`.
 // A channel may be followed by `/thread/epoch-seq`, and by `/epoch-seq` for a message.
 // An invitation is `#KEY/group/invitation=code`; in a channel's name, `=` is escaped. Browsers send no fragment to a server, so no log has the code.
-import type { Entry, Position, UserThread } from '@throng/client';
-import { isName } from '../../../kit/format.ts';
-import { Store } from '../../../kit/state/store.ts';
-import { type ConversationId, key } from '../site.ts';
-import { pathOf, type Route } from './path.ts';
-
-export type ThreadId = Pick<UserThread, 'group' | 'channel' | 'root'>;
+import type { Position } from '@throng/client';
+import type { Navigation, Route } from '@throng/client/kit';
+import { isName } from '../names.ts';
+import { key } from '../site.ts';
+import { pathOf } from './path.ts';
+import { signedIn } from './session.ts';
+import { Store } from './store.ts';
 
 function positionOf(part = ''): Position | undefined {
   const [, epoch, seq] = /^([1-9]\d{0,8})-([1-9]\d{0,14})$/.exec(part) ?? [];
@@ -26,8 +26,14 @@ function parse(): Route {
   }
 }
 
-/** Each navigation yields a new object, so following a link to the same message twice jumps to it twice. */
-export const route = new Store<Route>(parse());
+/** After a reload, the address still names a message that the user may have scrolled away from long before. */
+function firstRoute(): Route {
+  const first = parse();
+  const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNavigationTiming | undefined)?.type === 'reload';
+  return isReload && signedIn.get() && typeof first === 'object' && 'channel' in first && !first.thread ? { ...first, message: undefined } : first;
+}
+
+export const route = new Store(firstRoute());
 
 /** Returns the position of the current history entry. A new entry gets the position `next`. */
 function depthOr(next: number): number {
@@ -62,38 +68,11 @@ addEventListener('popstate', () => {
 
 export const hrefOf = (to: Route): string => `#${key}${pathOf(to)}`;
 
-export const urlOf = (to: Route): string => new URL(hrefOf(to), location.href).href;
-
-export function navigate(to: Route): void {
-  if (hrefOf(to) !== location.hash) history.pushState({ from: location.hash }, '', hrefOf(to));
+/** Going `back` does not grow the history, if the target was the previous view. */
+export function navigate(to: Route, how: Navigation = 'push'): void {
+  if (how === 'back' && history.state?.from === hrefOf(to)) return history.back();
+  if (how === 'replace') history.replaceState(history.state, '', hrefOf(to));
+  else if (hrefOf(to) !== location.hash) history.pushState({ from: location.hash }, '', hrefOf(to));
   depth = depthOr(depth + 1);
   route.set(parse());
-}
-
-/** Like {@link navigate}, in place of the current view. */
-export function redirect(to: Route): void {
-  history.replaceState(history.state, '', hrefOf(to));
-  route.set(parse());
-}
-
-/** Leaves a thread for its channel, without growing the history if that was the previous view. */
-export function leaveThread({ group, channel }: ConversationId): void {
-  if (history.state?.from === hrefOf({ group, channel })) history.back();
-  else navigate({ group, channel });
-}
-
-/** The address of a message. That of a reply opens its thread. */
-export function routeTo({ group, channel }: ConversationId, { position, annotations }: Entry): Route {
-  return { group, channel, message: position, thread: annotations?.threadRoot ? { epoch: position.epoch, seq: annotations.threadRoot } : undefined };
-}
-
-/** The address of a thread, at its first unread reply if it has one. */
-export function routeToThread({ group, channel, root, firstUnread }: ThreadId & Partial<Pick<UserThread, 'firstUnread'>>): Route {
-  return { group, channel, thread: root, message: firstUnread ? { epoch: root.epoch, seq: firstUnread } : undefined };
-}
-
-/** Returns to the channel list without growing the history, if the list was the previous view. */
-export function goHome(): void {
-  if (history.state?.from === hrefOf('home')) history.back();
-  else navigate('home');
 }

@@ -1,6 +1,6 @@
 // The colour scheme. The styles use `light-dark()`, so choosing one is all it takes.
 import { useLayoutEffect } from 'react';
-import { persisted, type Store, useStore } from '../../../kit/state/store.ts';
+import { persisted, type Store, useStore } from './store.ts';
 
 export type Theme = 'System' | 'Light' | 'Dark';
 

@@ -18,7 +18,7 @@ interface Props {
   children: ReactNode;
 }
 
-export function ChannelList({ items, openKey, focusRequest, search, onToggle, children }: Props): ReactElement {
+export function RowList({ items, openKey, focusRequest, search, onToggle, children }: Props): ReactElement {
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({
     count: items.length,

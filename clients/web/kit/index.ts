@@ -1,0 +1,9 @@
+/**
+ * Chat components for React. Import `@throng/client/kit.css` once.
+ * @module @throng/client/kit
+ */
+export { ChatProvider } from './ChatProvider.tsx';
+export { type ChatControls, type Unread, useChatControls, useUnread } from './hooks.ts';
+export type { Action, Backend, ChatProviderProps, ConversationId, InvitationId, Navigation, RendererProps, Route } from './options.ts';
+export type { Strings } from './strings.ts';
+export { ChannelList, Conversation, Thread, Workspace } from './Workspace.tsx';
