@@ -81,10 +81,11 @@ export function useCompletion({ conversation: { group, channel }, messages, befo
   const known = privateChannel ? [...(insiders ?? []), ...senders] : names;
   const people = (): string[] => [...new Set([...known, ...search.users])].filter((user) => user !== client.user && !isEveryone(user));
   const candidates = isActive && dismissedAt !== start ? [...people(), ...(mayMentionAll ? ['everyone'] : [])] : [];
+  const textOf = (user: string): string => (!kit.options.showUserNames && profiles?.get(user)?.displayName.trim()) || user;
   // A name that is typed in full comes first, then those who have written. Alphabetical otherwise, so that the list holds still while others write.
-  const rank = (user: string): number => (user === query ? 0 : senders.includes(user) ? 1 : 2);
-  const all = candidates.filter(matches).sort((a, b) => rank(a) - rank(b) || a.localeCompare(b));
-  const users = all.length === 1 && all[0] === query ? [] : all.slice(0, SUGGESTIONS_MAX);
+  const rank = (user: string): number => (textOf(user) === query ? 0 : senders.includes(user) ? 1 : 2);
+  const all = candidates.filter(matches).sort((a, b) => rank(a) - rank(b) || textOf(a).localeCompare(textOf(b)) || a.localeCompare(b));
+  const users = all.length === 1 && textOf(all[0] as string) === query ? [] : all.slice(0, SUGGESTIONS_MAX);
 
   const selected = choice.query === query ? Math.min(choice.selected, users.length - 1) : 0;
   const accept = (user: string): void => {

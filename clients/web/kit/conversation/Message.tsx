@@ -104,7 +104,15 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         {isGone ? (
           <em className="gone">{isRun ? kit.t('Several messages were deleted.') : kit.t('This message was deleted.')}</em>
         ) : (
-          <Content {...entry} entry={entry} attachments={entry.annotations?.attachments} scope={scope} />
+          <Content
+            body={entry.body}
+            text={entry.text}
+            contentType={entry.contentType}
+            mentions={mentions}
+            entry={entry}
+            attachments={entry.annotations?.attachments}
+            scope={scope}
+          />
         )}
         {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">{kit.t('(edited)')}</small>}
         {tick && !isGone && (
