@@ -14,19 +14,26 @@ import { startPictureRevalidation } from './state/pictureCache.ts';
 import { copyOf, isSameRoute } from './state/route.ts';
 import { isStorageFull, storeName } from './state/session.ts';
 import { useStore } from './state/store.ts';
+import { translate } from './strings.ts';
+
+const DISCONNECTED = 'You are disconnected. Reload the page to continue.';
+const UNREACHABLE = 'The server cannot be reached. Check your connection and try again.';
 
 /** Makes a client available to the kit's components and to the SDK's hooks. It renders no element of its own. */
 export function ChatProvider(props: ChatProviderProps): ReactElement {
   const { client, route, children, ...options } = props;
-  const user = useKnownUser(client, options.user);
+  const user = useClientText(client, () => client?.user || options.user);
+  const why = useClientText(client, () => (!client || user || client.state.is === 'open' || client.state.code === 'closed' ? '' : client.state.why));
+  useEffect(() => void (why && console.warn(`throng: ${why}`)), [why]);
+  const failure = why && translate(client?.state.is === 'closed' ? DISCONNECTED : UNREACHABLE, {}, options.strings).join('');
   // biome-ignore lint/correctness/useExhaustiveDependencies: other properties must not replace the state
   const kit = useMemo(() => (client && user ? new Kit(new ProviderState(client, user, props)) : undefined), [client, user]);
   if (kit) kit.provider.options = props;
   const { theme, locale, strings, showUserNames, avatarUrl, renderAvatar, renderers, backend, hrefOf, brand, startAction, notificationSettings } = options;
   // biome-ignore lint/correctness/useExhaustiveDependencies: components read these through `kit.options`
   const context = useMemo(
-    () => ({ kit, theme }),
-    [kit, theme, locale, strings, showUserNames, avatarUrl, renderAvatar, renderers, backend, hrefOf, brand, startAction, notificationSettings],
+    () => ({ kit, theme, failure }),
+    [kit, theme, failure, locale, strings, showUserNames, avatarUrl, renderAvatar, renderers, backend, hrefOf, brand, startAction, notificationSettings],
   );
   useLayoutEffect(() => {
     if (kit && route && !isSameRoute(route, kit.route.get())) kit.route.set(copyOf(route));
@@ -42,8 +49,8 @@ export function ChatProvider(props: ChatProviderProps): ReactElement {
   );
 }
 
-/** Empty on a server, during hydration, and until the client knows its user. */
-function useKnownUser(client: Client | undefined, given: string | undefined): string {
+/** Follows a text in the client's state. It is empty on a server and during hydration. */
+function useClientText(client: Client | undefined, read: () => string | undefined): string {
   const subscribe = useCallback(
     (changed: () => void) => {
       const stops = [client?.on('state', changed), client?.on('list', changed)];
@@ -55,7 +62,7 @@ function useKnownUser(client: Client | undefined, given: string | undefined): st
   );
   return useSyncExternalStore(
     subscribe,
-    () => client?.user || given || '',
+    () => read() ?? '',
     () => '',
   );
 }

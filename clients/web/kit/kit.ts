@@ -120,8 +120,16 @@ export class Kit {
   }
 }
 
+interface Context {
+  /** `undefined` until the user is known. */
+  kit: Kit | undefined;
+  theme: ChatProviderProps['theme'];
+  /** A sentence, if the user is unknown because the first connection fails. */
+  failure: string;
+}
+
 /** Its value is replaced when a property of the provider that affects rendering changes. */
-export const KitContext = createContext<{ kit: Kit | undefined; theme: ChatProviderProps['theme'] } | undefined>(undefined);
+export const KitContext = createContext<Context | undefined>(undefined);
 
 /** For the components inside a box, which renders them only once there is a kit. */
 export const useKit = (): Kit => useContext(KitContext)?.kit as Kit;

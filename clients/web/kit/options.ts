@@ -86,7 +86,7 @@ export interface ChatProviderProps {
   locale?: string | undefined;
   /** Replacements for the English texts. */
   strings?: Strings | undefined;
-  /** By default the `color-scheme` of the page. */
+  /** By default `light`. */
   theme?: 'light' | 'dark' | 'system' | undefined;
   /** Shows `@user` beside display names, and completes mentions to it. For apps whose user names are readable handles. */
   showUserNames?: boolean | undefined;

@@ -9,7 +9,7 @@ import type { Browser } from 'puppeteer-core';
 import { DESKTOP, Group, User, unique } from './app.ts';
 import { launch } from './browser.ts';
 import { api } from './cluster.ts';
-import { freePorts, Program, run } from './project.ts';
+import { freePorts, Output, Program, run } from './project.ts';
 import { has, keys, lacks, textsOf } from './shell.ts';
 
 const NODE = process.execPath;
@@ -206,6 +206,7 @@ test('two users chat in two boxes of a page that a server has rendered', async (
     await audit(user, 'menu');
     await user.press('Notifications');
     await has(user, `${ANN} dialog .levels`);
+    assert.equal(await user.page.$eval('dialog', (dialog) => getComputedStyle(dialog).backgroundColor), 'rgb(255, 255, 255)');
     await audit(user, 'dialog');
     await user.click('#host input');
     await user.page.keyboard.type('a');
@@ -298,4 +299,12 @@ test('the components work one by one, customized, in Chinese and under a strict 
   await Promise.all([user.sees('.open .thread-link', '1 条回复'), user.sees('.replies-box .day', '共 1 条'), user.sees('.list .row', '在吗')]);
   assert.equal(await styleOf('.open', 'background-color'), 'rgb(28, 29, 35)');
   await audit(user, 'parts-dark');
+});
+
+test('a box says so if the first connection fails, and the console has the reason', async (context) => {
+  const user = await User.visit(context, browser, DESKTOP, 'visitor', 'about:blank', { '/chat/edges': async () => '{}' });
+  const log = new Output();
+  user.page.on('console', (message) => log.add(message.text()));
+  await user.page.goto(`${origin}/shop.html`);
+  await Promise.all([has(user, '.throng > [role=alert]'), log.has(/throng: .*invalid `addresses`/)]);
 });

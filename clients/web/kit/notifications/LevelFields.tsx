@@ -27,7 +27,7 @@ export function LevelFields({ legend, setting, unset, levels }: Props): ReactEle
   const [level, setLevel] = useState(setting?.level ?? '');
   const [duration, setDuration] = useState(setting?.until ? 'time' : 'forever');
   const choices = useRef<HTMLFieldSetElement>(null);
-  useEffect(() => choices.current?.querySelector<HTMLElement>(':checked')?.focus(), []);
+  useEffect(() => void (kit.mayFocus && choices.current?.querySelector<HTMLElement>(':checked')?.focus()), [kit]);
   const choice = (value: string, label: string, hint?: string): ReactElement => (
     <label key={value}>
       <input type="radio" name="level" value={value} checked={value === level} onChange={() => setLevel(value)} />

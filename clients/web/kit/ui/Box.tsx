@@ -28,7 +28,19 @@ export function Box({ className, style, children }: BoxProps & { children: React
     };
   }, [provider]);
   return (
-    <div ref={ref} className={className ? `throng ${className}` : 'throng'} style={style} data-theme={outer.theme} lang={kit?.options.locale} aria-busy={!kit}>
+    <div
+      ref={ref}
+      className={className ? `throng ${className}` : 'throng'}
+      style={style}
+      data-theme={outer.theme}
+      lang={kit?.options.locale}
+      aria-busy={!kit && !outer.failure}
+    >
+      {outer.failure && (
+        <p className="empty" role="alert">
+          {outer.failure}
+        </p>
+      )}
       {kit && (
         <KitContext.Provider key={kit.provider.key} value={context}>
           <ErrorBoundary

@@ -14,7 +14,7 @@ import { pushOwner } from './state/pushOwner.ts';
 import { closeOnBack, hrefOf, navigate, route } from './state/route.ts';
 import { controls, SYSTEM } from './state/session.ts';
 import { isStorageFull, Store, useStore } from './state/store.ts';
-import { theme } from './state/theme.ts';
+import { type Theme, theme } from './state/theme.ts';
 
 const THEME_ICONS = { Light: Sun, Dark: Moon, System: Monitor };
 /** The client may report a dropped message before the kit can show it. */
@@ -76,6 +76,7 @@ export function Chat({ user }: { user: string }): ReactNode {
       onCover={closeOnBack}
       strings={strings}
       locale={strings && 'zh-CN'}
+      theme={currentTheme.toLowerCase() as Lowercase<Theme>}
       fillsPage
       showUserNames
       // With push on, the service worker announces the same messages.
