@@ -7,7 +7,7 @@ import { Excerpt } from './content/Excerpt.tsx';
 import { labelOf } from './format.ts';
 import { useKit } from './kit.ts';
 import type { ConversationId } from './options.ts';
-import { nameOf } from './people/person.ts';
+import { useNames } from './people/person.ts';
 import { useMessages } from './state/messages.ts';
 import { keyOf } from './state/session.ts';
 import { countsOf, readOf } from './state/unread.ts';
@@ -55,6 +55,7 @@ export function Mentions(): ReactElement {
   const { data: results, error: findError } = useLoad(load);
   const { data, error: readError } = useMessages(results?.newest);
   const mentioned = data?.flatMap(({ conversation, entry }) => (entry?.hole === 'none' ? { conversation, entry } : [])).sort((a, b) => b.entry.at - a.entry.at);
+  const displayNameOf = useNames(mentioned?.map(({ conversation }) => client.list.get(conversation.group, conversation.channel)?.peer ?? '') ?? []);
   return (
     <Main className="mentions-view">
       <header className="bar">
@@ -68,7 +69,7 @@ export function Mentions(): ReactElement {
           const isUnread = row && countsOf(kit, row).mentions > 0 && entry.seq > readOf(kit, row);
           return (
             <div key={`${keyOf(conversation)}\n${entry.seq}`} className="mentioned">
-              <Excerpt conversation={conversation} entry={entry} channelLabel={row && labelOf(row, nameOf(kit, row.peer))} />
+              <Excerpt conversation={conversation} entry={entry} channelLabel={row && labelOf(row, displayNameOf(row.peer))} />
               {isUnread && <span className="dot" role="img" aria-label={kit.t('unread')} />}
             </div>
           );

@@ -5,7 +5,7 @@ import { type ReactElement, useMemo, useState } from 'react';
 import { ThreadExcerpt } from './content/ThreadExcerpt.tsx';
 import { labelOf } from './format.ts';
 import { useKit } from './kit.ts';
-import { nameOf } from './people/person.ts';
+import { useNames } from './people/person.ts';
 import { useMessages } from './state/messages.ts';
 import { keyOf } from './state/session.ts';
 import { Main } from './ui/Box.tsx';
@@ -27,6 +27,7 @@ export function Threads(): ReactElement {
   const { data, error: readError } = useMessages(addresses);
   const roots = new Map(data?.map(({ conversation, position, entry }) => [keyOf({ ...conversation, root: position }), entry]));
   const status = isLoading || (shown.length > 0 && roots.size === 0) ? kit.t('Loading…') : shown.length === 0 && kit.t(EMPTY);
+  const displayNameOf = useNames(shown.map(({ group, channel }) => client.list.get(group, channel)?.peer ?? ''));
   return (
     <Main className="threads-view">
       <header className="bar">
@@ -39,7 +40,7 @@ export function Threads(): ReactElement {
           const [key, row] = [keyOf(thread), client.list.get(thread.group, thread.channel)];
           return (
             (roots.has(key) || readError) && (
-              <ThreadExcerpt key={key} id={thread} entry={roots.get(key)} channelLabel={row && labelOf(row, nameOf(kit, row.peer))} />
+              <ThreadExcerpt key={key} id={thread} entry={roots.get(key)} channelLabel={row && labelOf(row, displayNameOf(row.peer))} />
             )
           );
         })}

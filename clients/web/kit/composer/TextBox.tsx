@@ -107,7 +107,7 @@ function scrollLog(kit: Kit, selector: string, pages: number): void {
   log?.scrollBy(0, pages * log.clientHeight * PAGE_SCROLL_FRACTION);
 }
 
-/** A character that is typed in the chat, outside any field or dialog, goes to the text box; within a thread, to the thread's. A space is left to buttons and to scrolling. */
+/** A character typed in the chat, outside any field or dialog, goes to the text box of the channel or thread. A space is left to buttons and to scrolling. */
 function useTypeToFocus(textareaRef: RefObject<HTMLTextAreaElement | null>, isInThread: boolean): void {
   const kit = useKit();
   useEffect(() => {

@@ -31,17 +31,14 @@ export interface Upload {
 
 /** Those of all channels, so that they survive a look into another one. */
 const uploads = perClient(() => new Store<Upload[]>([]));
+const allUploads = (kit: Kit): Upload[] => uploads(kit).get();
 /** One file is prepared at a time: a decoded photo takes hundreds of megabytes. */
 const work = perClient(() => ({ lastId: 0, preparing: Promise.resolve<unknown>(undefined) }));
 const transfers = perClient(() => new Set<Promise<unknown>>());
 
 const isAttached = (upload: Upload, conversation: ConversationId): boolean => keyOf(upload.conversation) === keyOf(conversation) && !upload.message;
 const update = (kit: Kit, id: number, fields: Partial<Upload>): void =>
-  uploads(kit).set(
-    uploads(kit)
-      .get()
-      .map((other) => (other.id === id ? { ...other, ...fields } : other)),
-  );
+  uploads(kit).set(allUploads(kit).map((other) => (other.id === id ? { ...other, ...fields } : other)));
 
 export const useUploads = (conversation: ConversationId): Upload[] => {
   const kit = useKit();
@@ -52,9 +49,9 @@ export const useUploads = (conversation: ConversationId): Upload[] => {
 export function watchUnload(kit: Kit): () => void {
   const abort = new AbortController();
   const discardAll = (): void => {
-    for (const { id } of uploads(kit).get()) discard(kit, id);
+    for (const { id } of allUploads(kit)) discard(kit, id);
   };
-  addEventListener('beforeunload', (event) => uploads(kit).get().length > 0 && !isSigningOut(kit).get() && event.preventDefault(), { signal: abort.signal });
+  addEventListener('beforeunload', (event) => allUploads(kit).length > 0 && !isSigningOut(kit).get() && event.preventDefault(), { signal: abort.signal });
   addEventListener('pagehide', discardAll, { signal: abort.signal });
   return () => abort.abort();
 }
@@ -63,10 +60,7 @@ export function attach(kit: Kit, conversation: ConversationId, files: File[]): v
   for (const file of files) {
     // Bidirectional marks can disguise an extension.
     const name = file.name.replace(/[\p{Cc}\p{Bidi_Control}]/gu, '');
-    const isFull =
-      uploads(kit)
-        .get()
-        .filter((other) => isAttached(other, conversation)).length >= ATTACHMENTS_MAX;
+    const isFull = allUploads(kit).filter((other) => isAttached(other, conversation)).length >= ATTACHMENTS_MAX;
     if (isFull) return kit.showError(new AppError(kit.t('You can attach up to {count} files to a message.', { count: ATTACHMENTS_MAX })));
     if (file.size === 0) kit.showError(new AppError(kit.t('“{name}” is empty and cannot be sent.', { name: `\u2068${name}\u2069` })));
     else void run(kit, { id: ++work(kit).lastId, conversation, name, abort: new AbortController() }, file);
@@ -75,7 +69,7 @@ export function attach(kit: Kit, conversation: ConversationId, files: File[]): v
 
 /** Returns the stored files of a message that was not sent to the composer. */
 export const reattach = (kit: Kit, conversation: ConversationId, files: Attachment[]): void =>
-  uploads(kit).set([...uploads(kit).get(), ...files.map((stored) => ({ id: ++work(kit).lastId, conversation, name: stored.name, stored }))]);
+  uploads(kit).set([...allUploads(kit), ...files.map((stored) => ({ id: ++work(kit).lastId, conversation, name: stored.name, stored }))]);
 
 async function withTransferSlot(kit: Kit, transfer: () => Promise<void>): Promise<void> {
   while (transfers(kit).size >= PARALLEL_MAX) await Promise.race(transfers(kit)).catch(() => {});
@@ -86,7 +80,7 @@ async function withTransferSlot(kit: Kit, transfer: () => Promise<void>): Promis
 
 async function run(kit: Kit, upload: Upload, file: File): Promise<void> {
   const { id, conversation, name } = upload;
-  uploads(kit).set([...uploads(kit).get(), upload]);
+  uploads(kit).set([...allUploads(kit), upload]);
   const ready = work(kit).preparing.then(() => prepare(file));
   work(kit).preparing = ready.catch(() => {});
   const prepared = await ready.catch(() => undefined);
@@ -116,11 +110,7 @@ async function run(kit: Kit, upload: Upload, file: File): Promise<void> {
     } catch (error) {
       if (upload.abort?.signal.aborted) return;
       // The user may have left the channel.
-      if (
-        uploads(kit)
-          .get()
-          .some((other) => other.id === id && other.message)
-      )
+      if (allUploads(kit).some((other) => other.id === id && other.message))
         kit.showError(new AppError(kit.t('A message is waiting, because an upload has failed.')));
       if ((error as ThrongError).code === 'message_too_large') return update(kit, id, { problem: { text: describeUpload(kit, error) } });
       await waitForUser(describeUpload(kit, error), kit.t('Retry'));
@@ -130,24 +120,10 @@ async function run(kit: Kit, upload: Upload, file: File): Promise<void> {
 
 /** Cancels a file. If it is the last one of a waiting message, the caption is a draft again. */
 function discard(kit: Kit, id: number): void {
-  const { abort, message, conversation } =
-    uploads(kit)
-      .get()
-      .find((other) => other.id === id) ?? {};
+  const { abort, message, conversation } = allUploads(kit).find((other) => other.id === id) ?? {};
   abort?.abort();
-  uploads(kit).set(
-    uploads(kit)
-      .get()
-      .filter((other) => other.id !== id),
-  );
-  if (
-    conversation &&
-    message &&
-    !uploads(kit)
-      .get()
-      .some((other) => other.message === message)
-  )
-    restoreText(kit, conversation, message.text, message.quote);
+  uploads(kit).set(allUploads(kit).filter((other) => other.id !== id));
+  if (conversation && message && !allUploads(kit).some((other) => other.message === message)) restoreText(kit, conversation, message.text, message.quote);
 }
 
 /** Cancels a file, and sends a message that waits for it with its other files. */
@@ -157,8 +133,7 @@ export function detach(kit: Kit, id: number): void {
 }
 
 export function sendWithFiles(kit: Kit, conversation: ConversationId, message: ComposedMessage): void {
-  for (const { id } of uploads(kit)
-    .get()
+  for (const { id } of allUploads(kit)
     .filter((upload) => isAttached(upload, conversation))
     .slice(0, ATTACHMENTS_MAX))
     update(kit, id, { message });
@@ -166,16 +141,10 @@ export function sendWithFiles(kit: Kit, conversation: ConversationId, message: C
 }
 
 function sendReady(kit: Kit): void {
-  for (const { conversation, message } of uploads(kit).get()) {
-    const files = uploads(kit)
-      .get()
-      .flatMap((other) => (other.message === message ? [other.stored] : []));
+  for (const { conversation, message } of allUploads(kit)) {
+    const files = allUploads(kit).flatMap((other) => (other.message === message ? [other.stored] : []));
     if (!message || files.length === 0 || !files.every((file) => file !== undefined)) continue;
     sendText(kit, conversation, message, files);
-    uploads(kit).set(
-      uploads(kit)
-        .get()
-        .filter((other) => other.message !== message),
-    );
+    uploads(kit).set(allUploads(kit).filter((other) => other.message !== message));
   }
 }

@@ -5,9 +5,10 @@ import { type ReactElement, useCallback, useRef, useState } from 'react';
 import { explain } from '../errors.ts';
 import { fullTimeOf } from '../format.ts';
 import { useKit } from '../kit.ts';
+import { PROFILES_MAX } from '../people/directory.ts';
 import { notifyMemberChange } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
-import { nameOf } from '../people/person.ts';
+import { nameOf, useNames } from '../people/person.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { Field, type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
 import { Dialog } from '../ui/Overlay.tsx';
@@ -56,8 +57,9 @@ export function BansDialog({ group }: { group: string }): ReactElement {
   const [filter, setFilter] = useState('');
   const [failure, setFailure] = useState('');
   const list = useRef<HTMLUListElement>(null);
+  const displayNameOf = useNames(data?.slice(0, PROFILES_MAX).map(({ user }) => user) ?? []);
   const words = wordsOf(filter);
-  const bans = data?.filter(({ user }) => !lifted.includes(user) && hasWords(`${user} ${nameOf(kit, user)}`, words));
+  const bans = data?.filter(({ user }) => !lifted.includes(user) && hasWords(`${user} ${displayNameOf(user)}`, words));
   const unban = async (user: string): Promise<void> => {
     setFailure('');
     await client.unban(group, user);
@@ -102,7 +104,7 @@ export function BansDialog({ group }: { group: string }): ReactElement {
               <button
                 type="button"
                 className="button"
-                aria-label={kit.t('Unban {name}', { name: nameOf(kit, user) })}
+                aria-label={kit.t('Unban {name}', { name: displayNameOf(user) })}
                 onClick={() => unban(user).catch((cause) => setFailure(kit.describe(cause)))}
               >
                 {kit.t('Unban')}

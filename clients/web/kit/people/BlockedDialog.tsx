@@ -6,13 +6,15 @@ import { Loading } from '../ui/Form.tsx';
 import { Dialog } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { blockedUsers, loadBlocks, setBlocked } from './direct.ts';
+import { PROFILES_MAX } from './directory.ts';
 import { Avatar, Handle, Name } from './Name.tsx';
-import { nameOf } from './person.ts';
+import { useNames } from './person.ts';
 
 export function BlockedDialog(): ReactElement {
   const kit = useKit();
   const { data, error } = useLoad(useCallback(() => loadBlocks(kit), [kit]));
   const users = useStore(blockedUsers(kit));
+  const displayNameOf = useNames(users.slice(0, PROFILES_MAX));
   const [failure, setFailure] = useState('');
   const list = useRef<HTMLUListElement>(null);
   const unblock = (user: string): void => {
@@ -29,7 +31,7 @@ export function BlockedDialog(): ReactElement {
             <Avatar user={user} />
             <Name user={user} />
             <Handle user={user} />
-            <button type="button" className="button" aria-label={kit.t('Unblock {name}', { name: nameOf(kit, user) })} onClick={() => unblock(user)}>
+            <button type="button" className="button" aria-label={kit.t('Unblock {name}', { name: displayNameOf(user) })} onClick={() => unblock(user)}>
               {kit.t('Unblock')}
             </button>
           </li>

@@ -55,6 +55,12 @@ export function usePerson(user: string): Person {
   }, [user, profile, erased]);
 }
 
+/** Loads the display names of some users, for plain text. Returns a function that gives one, or else the user name. */
+export function useNames(users: readonly string[]): (user: string) => string {
+  const profiles = useProfiles(users).data;
+  return (user) => profiles?.get(user)?.displayName.trim() || user;
+}
+
 /** Pairs of a Cyrillic or Greek letter or a digit, and the Latin letter that it resembles. */
 const PAIRS = 'аa вb сc ԁd еe һh нh іl јj кk мm оo рp ѕs тt уy хx αa βb εe ηn ιl κk νv οo ρp τt υu χx ıl il 1l 0o';
 const LATIN = new Map(PAIRS.split(' ').map((pair) => [pair[0], pair[1]]));
