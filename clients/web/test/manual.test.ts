@@ -33,11 +33,11 @@ const VITE = join(root, 'node_modules/vite/bin/vite.js');
 let up: Program | undefined;
 let browser: Browser | undefined;
 
-/** One installation for all three projects, as npm workspaces. The examples find the archive where they do in a checkout. */
+/** One installation for all projects, as npm workspaces. The examples find the archive where they do in a checkout. */
 async function install(): Promise<void> {
   cpSync('examples', join(root, 'examples'), { recursive: true, filter: (path) => !/node_modules|package-lock|dist/.test(path) });
   const source = process.env['THRONG_WEB_SDK'];
-  if (source) for (const example of [chat, bot]) await run(example, 'npm', ['pkg', 'set', `dependencies.@throng/client=${source}`]);
+  if (source) for (const example of [chat, bot, join(root, 'examples/kit')]) await run(example, 'npm', ['pkg', 'set', `dependencies.@throng/client=${source}`]);
   else await run('.', 'npm', ['pack', '--pack-destination', root]);
   writeManualFiles(first);
   writeFileSync(join(root, 'package.json'), JSON.stringify({ workspaces: ['examples/*'], dependencies: { preact: PREACT } }));
