@@ -33,6 +33,7 @@ long_tests=(
     web::the_web_sdk_passes_its_vector_client_list_and_size_tests
     web::the_manual_and_the_examples_run_with_the_installed_client
     web::the_tutorial_runs_in_an_empty_directory
+    web::two_users_chat_in_a_host_of_the_installed_kit
     web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links
     web::a_window_loses_no_message_that_it_cannot_send_or_store
 )

@@ -28,10 +28,18 @@ pub(crate) const ROUTES: Routes = routes!["staff", issue_staff_token, get_caller
 #[serde(deny_unknown_fields)]
 struct NewStaffToken {
     /// The employee, who need not be a user; 1 to 256 bytes. Sanctions and the audit log record it.
-    #[cfg_attr(test, schema(example = "kim@example.com"))]
+    #[cfg_attr(
+        test,
+        schema(
+            min_length = 1,
+            max_length = 256,
+            pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
+            example = "kim@example.com"
+        )
+    )]
     name: String,
     /// One of `viewer`, `moderator` and `admin`.
-    #[cfg_attr(test, schema(value_type = String, example = "moderator"))]
+    #[cfg_attr(test, schema(value_type = String, pattern = "^(viewer|moderator|admin)$", example = "moderator"))]
     role: Role,
     /// The lifetime, 1 to 28,800 seconds (eight hours), which is also the default.
     #[cfg_attr(test, schema(minimum = 1, maximum = 28_800, example = 3600))]

@@ -71,6 +71,7 @@ fn the_sources_pass_lint_and_type_checks_and_match_the_committed_build() {
         script(&["node_modules/@biomejs/biome/bin/biome", "ci"], &[]);
         script(&["node_modules/typescript/bin/tsc", "--noEmit"], &[]);
         script(&["scripts/build.mjs", "--check"], &[]);
+        script(&["scripts/test.mjs", "kit.strings"], &[]);
     }
 }
 
@@ -209,6 +210,11 @@ fn with_the_installed_client(file: &str) {
 #[test]
 fn the_manual_and_the_examples_run_with_the_installed_client() {
     with_the_installed_client("manual");
+}
+
+#[test]
+fn two_users_chat_in_a_host_of_the_installed_kit() {
+    with_the_installed_client("kit.test");
 }
 
 #[test]

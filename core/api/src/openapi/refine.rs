@@ -172,10 +172,6 @@ fn limits(schema: &str, field: &str) -> Value {
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") | ("TextCheck", "group") => name(),
         (_, "staff") => line(STAFF_BYTES_MAX),
-        ("NewStaffToken", "name") => {
-            json!({"minLength": 1, "maxLength": STAFF_BYTES_MAX, "pattern": name()["pattern"]})
-        }
-        ("NewStaffToken", "role") => json!({"enum": crate::staff::Role::ALL}),
         (_, "reason") if schema != "NewReport" => text(SANCTION_REASON_BYTES_MAX),
         (_, "place" | "thread") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),

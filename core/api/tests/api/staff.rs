@@ -314,6 +314,26 @@ async fn no_role_reads_or_changes_a_destination() {
     world.node.stop().await;
 }
 
+/// The audit log in a short form, sorted.
+async fn summaries(world: &World) -> Vec<Value> {
+    let entries = all(world, "/v1/audit-log", "entries", "after").await;
+    let summary = |one: &Value| {
+        json!([
+            one["operation"],
+            one["staff"],
+            one["key"],
+            one["target"],
+            one["users"][0]["user"],
+            one["status"]
+        ])
+    };
+    // Calls within one millisecond have no order.
+    let mut summaries = Vec::from_iter(entries.iter().map(summary));
+    assert!(entries.is_sorted_by_key(|one| std::cmp::Reverse(one["at_ms"].as_u64())));
+    summaries.sort_by_key(Value::to_string);
+    summaries
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_are_recorded_with_their_actor_while_events_are_off_and_outlive_an_erasure() {
     let world = World::with_town().await;
@@ -347,24 +367,6 @@ async fn writes_are_recorded_with_their_actor_while_events_are_off_and_outlive_a
     .await;
     assert_eq!(world.get(ban).await["staff"], "kim");
     get(&world, &kim, ban).await;
-    let log = async || {
-        let entries = all(&world, "/v1/audit-log", "entries", "after").await;
-        let summary = |one: &Value| {
-            json!([
-                one["operation"],
-                one["staff"],
-                one["key"],
-                one["target"],
-                one["users"][0]["user"],
-                one["status"]
-            ])
-        };
-        // Calls within one millisecond have no order.
-        let mut summaries = Vec::from_iter(entries.iter().map(summary));
-        assert!(entries.is_sorted_by_key(|one| std::cmp::Reverse(one["at_ms"].as_u64())));
-        summaries.sort_by_key(Value::to_string);
-        summaries
-    };
     let banned = |user: Value, status| json!(["ban_user", "kim", "test", {"group": "town"}, user, status]);
     let expected = [
         banned(json!("eve"), 200),
@@ -374,7 +376,7 @@ async fn writes_are_recorded_with_their_actor_while_events_are_off_and_outlive_a
         json!(["remove_members", null, "bot-moderator", {"group": "town"}, "bob", 200]),
         json!(["suspend_user", null, "bot-moderator", {}, "newcomer", 200]),
     ];
-    assert_eq!(log().await, expected);
+    assert_eq!(summaries(&world).await, expected);
 
     assert!(
         call(&world, &kim, "DELETE", "/v1/users/eve", Value::Null)
@@ -385,7 +387,7 @@ async fn writes_are_recorded_with_their_actor_while_events_are_off_and_outlive_a
     world
         .until("/v1/users/eve/erasure", |status| status["done"] == true)
         .await;
-    let log = log().await;
+    let log = summaries(&world).await;
     assert_eq!(log[0], banned(Value::Null, 200));
     assert_eq!((&log[3][0], &log[3][4]), (&json!("erase_user"), &Value::Null));
 
