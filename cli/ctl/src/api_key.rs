@@ -59,9 +59,10 @@ pub async fn run(command: ApiKeyCommand) -> Result<Exit, Failure> {
 async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
     let keys = keys(target).await?;
     if as_json {
-        let rows = keys
-            .iter()
-            .map(|key| json!({ "kid": key.id(), "role": key.role() }));
+        let rows = keys.iter().map(|key| match key.role() {
+            Some(role) => json!({ "kid": key.id(), "role": role }),
+            None => json!({ "kid": key.id() }),
+        });
         output::print(json!({ "app": target.app, "keys": rows.collect::<Vec<_>>() }));
     } else {
         for key in &keys {
@@ -115,7 +116,7 @@ async fn add(
     let kid = role.map_or_else(|| id.to_owned(), |role| format!("{id}~{role}"));
     let key = api_key::generate(&target.app, &kid)?;
     target.admin.add_api_key(&target.app, key.to_record()).await?;
-    let json = json!({ "app": target.app, "kid": id, "role": role, "key": key.reveal(), "changed": true });
+    let json = json!({ "app": target.app, "kid": id, "key": key.reveal(), "changed": true });
     report(as_json, &json, &key.reveal());
     match output::check_stdout() {
         _ if save => store(&target.dir, &key),

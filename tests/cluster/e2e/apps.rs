@@ -30,8 +30,10 @@ async fn keys_are_rotated_durably_and_apps_are_created_and_deleted() {
     cluster.ctl("api-key add tools --save").prints(0, ".tools.");
     cluster.ctl("api-key add a.b").prints(2, "letters, digits");
     cluster.ctl("api-key remove up").prints(0, "removed");
-    let api_keys = json!({ "app": "demo", "keys": [{ "kid": "tools" }] });
+    cluster.ctl("api-key add bot --role viewer").ok();
+    let api_keys = json!({ "app": "demo", "keys": [{ "kid": "tools" }, { "kid": "bot", "role": "viewer" }] });
     assert_eq!(cluster.ctl("api-key list --json").json(), api_keys);
+    cluster.ctl("api-key remove bot").prints(0, "removed");
     let keys = cluster.ctl("app key list").ok();
 
     system.signal(rustix::process::Signal::TERM).expect("signalled");

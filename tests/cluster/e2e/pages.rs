@@ -217,6 +217,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "tests/cluster/e2e/web.rs, with the packed client",
     ),
     (
+        "docs/clients/kit.md",
+        "npm",
+        "clients/web/test/kit.test.ts, with the packed kit",
+    ),
+    (
         "docs/clients/android.md",
         "",
         "nowhere: it needs the NDK or a device; .github/workflows/platforms.yml has the build",
