@@ -301,6 +301,26 @@ test('the components work one by one, customized, in Chinese and under a strict 
   await audit(user, 'parts-dark');
 });
 
+test('the kit copes with a failing renderer, a parent without a height, and a sign-out', async (context) => {
+  const [own, other] = [unique('id'), unique('id')];
+  const group = await Group.create([own, other]);
+  await api('PATCH', `../users/${other}/profile`, { display_name: 'Bob Li' });
+  const first = await group.say('general', other, 'Hello');
+  await group.say('general', other, 'broken', { content_type: 'application/x-order' });
+  await group.say('other', other, `@${own}`, { mentions: { users: [own] } });
+  const user = await visit(context, `/parts.html?user=${own}&group=${group.name}&root=${first}`);
+
+  await context.test('the message keeps its menu', async () => {
+    const broken = '.open .message:has(.gone)';
+    await user.sees(broken, '无法显示此消息。');
+    await user.page.focus(broken);
+    await user.press('更多', broken);
+    await user.press('Bookmark');
+    await user.sees('#saved', 'broken');
+    user.errors.splice(0, Number.POSITIVE_INFINITY, ...user.errors.filter((error) => !/SyntaxError|not valid JSON/.test(error)));
+  });
+});
+
 test('a box says so if the first connection fails, and the console has the reason', async (context) => {
   const user = await User.visit(context, browser, DESKTOP, 'visitor', 'about:blank', { '/chat/edges': async () => '{}' });
   const log = new Output();

@@ -23,6 +23,7 @@ import { hueOf, usePerson } from '../people/person.ts';
 import { useUserThread } from '../state/chat.ts';
 import { routeTo, routeToThread } from '../state/route.ts';
 import { Slot } from '../ui/Box.tsx';
+import { ErrorBoundary } from '../ui/ErrorBoundary.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
@@ -169,9 +170,11 @@ function Content(props: ContentProps): ReactElement {
   const Renderer = Object.hasOwn(renderers, contentType) && renderers[contentType];
   if (Renderer) {
     return (
-      <Slot>
-        <Renderer {...scope.conversation} body={body} text={text} contentType={contentType} entry={entry} />
-      </Slot>
+      <ErrorBoundary fallback={<em className="gone">{kit.t('This message cannot be shown.')}</em>}>
+        <Slot>
+          <Renderer {...scope.conversation} body={body} text={text} contentType={contentType} entry={entry} />
+        </Slot>
+      </ErrorBoundary>
     );
   }
   if (attachments) {
