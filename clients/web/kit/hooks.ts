@@ -6,7 +6,7 @@ import { badgeOf } from './notifications/levels.ts';
 import { localMutes } from './notifications/mutes.ts';
 import type { Route } from './options.ts';
 import { evictPictures } from './state/pictureCache.ts';
-import { isSigningOut, storeName } from './state/session.ts';
+import { eraseStorage, isSigningOut, storeName } from './state/session.ts';
 import { countsOf, localReads, readOf } from './state/unread.ts';
 
 export interface Unread {
@@ -52,8 +52,11 @@ export interface ChatControls {
   describe: (error: unknown) => string;
   /** The seq up to which the user has read a channel, including what the client has not reported yet. */
   readPosition: (row: Listed) => number;
-  /** Call it at sign-out. It erases the user's cached pictures, and ends the warning about unfinished uploads. Drafts stay. */
-  endSession: () => Promise<void>;
+  /**
+   * Call it at sign-out. It erases the user's cached pictures, and ends the warning about unfinished uploads.
+   * It also erases the user's keys in Web Storage, such as drafts and read positions, unless `keepStorage` is set.
+   */
+  endSession: (options?: { keepStorage?: boolean }) => Promise<void>;
 }
 
 /** `undefined` until the provider's client knows its user. The object keeps its identity from then on. */
@@ -66,8 +69,9 @@ export function useChatControls(): ChatControls | undefined {
         warn: kit.showWarning,
         describe: kit.describe,
         readPosition: (row) => readOf(kit, row),
-        endSession() {
+        endSession(options) {
           isSigningOut(kit).set(true);
+          if (!options?.keepStorage) eraseStorage(kit);
           return evictPictures(kit, { owner: storeName(kit) });
         },
       },

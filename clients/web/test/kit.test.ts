@@ -319,6 +319,18 @@ test('the kit copes with a failing renderer, a parent without a height, and a si
     await user.sees('#saved', 'broken');
     user.errors.splice(0, Number.POSITIVE_INFINITY, ...user.errors.filter((error) => !/SyntaxError|not valid JSON/.test(error)));
   });
+
+  await context.test('a sign-out leaves nothing of the user', async () => {
+    await user.click('.open textarea');
+    await user.type('secret');
+    await user.until('a saved draft', () => Object.values(localStorage).some((table) => table.includes('secret')));
+    await user.page.evaluate(() => localStorage.setItem('throng another\ndrafts', '{}'));
+    await user.click('#sign-out');
+    await lacks(user, '.app');
+    await user.frames();
+    const stored = await user.page.evaluate(() => [localStorage, sessionStorage].flatMap(Object.keys).filter((key) => key.includes('\n')));
+    assert.deepEqual(stored, ['throng another\ndrafts']);
+  });
 });
 
 test('a box says so if the first connection fails, and the console has the reason', async (context) => {

@@ -25,6 +25,21 @@ export const isStorageFull = perClient(() => new Store(false));
 /** Whether the user is signing out. No picture is cached then, and nothing may offer to cancel a reload. */
 export const isSigningOut = perClient(() => new Store(false));
 
+/** The clients whose state is no longer saved. A view that unmounts after the sign-out would write its position again. */
+const erased = new WeakSet<Client>();
+
+/** Removes the user's keys from Web Storage. */
+export function eraseStorage(kit: Kit): void {
+  erased.add(kit.client);
+  try {
+    for (const area of [localStorage, sessionStorage]) {
+      for (const key of Object.keys(area)) if (key.startsWith(`${storeName(kit)}\n`)) area.removeItem(key);
+    }
+  } catch {
+    // A browser that blocks Web Storage has saved nothing.
+  }
+}
+
 /** Aborts when the app closes the client, which removes the listeners of its state. */
 export const lifetime = perClient(({ client }) => {
   const abort = new AbortController();
@@ -49,7 +64,7 @@ export function persisted<T>(kit: Kit, area: StorageArea, name: string, validate
   let isReading = false;
   store.subscribe(() => {
     try {
-      if (!isReading) window[area].setItem(key, JSON.stringify(store.get()));
+      if (!isReading && !erased.has(kit.client)) window[area].setItem(key, JSON.stringify(store.get()));
     } catch {
       isStorageFull(kit).set(true);
     }

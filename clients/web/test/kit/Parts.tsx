@@ -1,6 +1,6 @@
 // A host that uses the kit's components one by one, with all kinds of customization. Its query has the user, the group and a thread's root.
 import { Client } from '@throng/client';
-import { ChannelList, ChatProvider, type ChatProviderProps, Conversation, type Route, Thread, useUnread } from '@throng/client/kit';
+import { ChannelList, ChatProvider, type ChatProviderProps, Conversation, type Route, Thread, useChatControls, useUnread } from '@throng/client/kit';
 import zhCN from '@throng/client/kit/zh-CN';
 import { useNewClient } from '@throng/client/react';
 import { type ReactNode, useState } from 'react';
@@ -19,16 +19,26 @@ const custom: Partial<ChatProviderProps> = {
 
 const Badge = (): ReactNode => <output id="badge">{useUnread().badge}</output>;
 
+function SignOut({ onDone }: { onDone: () => void }): ReactNode {
+  const controls = useChatControls();
+  return (
+    <button type="button" id="sign-out" onClick={() => controls?.endSession().then(onDone)}>
+      Sign out
+    </button>
+  );
+}
+
 export function App(): ReactNode {
   const client = useNewClient(
     () => new Client({ addresses: async () => (await fetch('/chat/edges')).json(), token: async () => (await fetch(`/chat/token?user=${user}`)).text() }),
   );
   const [route, setRoute] = useState<Route>({ group, channel: 'general' });
   const [saved, setSaved] = useState('');
+  const [isSignedIn, setSignedIn] = useState(true);
   return (
     <ChatProvider
       {...custom}
-      client={client}
+      client={isSignedIn ? client : undefined}
       route={route}
       onNavigate={setRoute}
       messageActions={(message) => [{ label: 'Bookmark', run: () => setSaved(message.text) }]}
@@ -39,6 +49,7 @@ export function App(): ReactNode {
       <output id="route">{JSON.stringify(route)}</output>
       <output id="saved">{saved}</output>
       <Badge />
+      <SignOut onDone={() => setSignedIn(false)} />
     </ChatProvider>
   );
 }

@@ -29,7 +29,7 @@ export function signIn(user: string): void {
 export function endSession(): void {
   sessionStorage.removeItem(`${SYSTEM} user`);
   history.replaceState(history.state, '', `#${key}`);
-  void Promise.resolve(controls.get()?.endSession()).then(() => location.reload());
+  void Promise.resolve(controls.get()?.endSession({ keepStorage: true })).then(() => location.reload());
 }
 
 const signOuts = new BroadcastChannel(`${SYSTEM} sign-out`);
