@@ -16,10 +16,12 @@ export interface Unread {
   personal: number;
 }
 
+const NO_UNREAD: Unread = { badge: 0, personal: 0 };
+
 /** The unread counts of all channels and threads. Unlike the channel list's, they fall as soon as the kit has shown a message. */
 export function useUnread(): Unread {
   const kit = useContext(KitContext)?.kit;
-  const [unread, setUnread] = useState({ badge: 0, personal: 0 });
+  const [unread, setUnread] = useState(NO_UNREAD);
   useEffect(() => {
     if (!kit) return;
     const { list } = kit.client;
@@ -38,6 +40,7 @@ export function useUnread(): Unread {
     update();
     return () => {
       for (const stop of stops) stop();
+      setUnread(NO_UNREAD);
     };
   }, [kit]);
   return unread;

@@ -325,11 +325,13 @@ test('the kit copes with a failing renderer, a parent without a height, and a si
     await user.type('secret');
     await user.until('a saved draft', () => Object.values(localStorage).some((table) => table.includes('secret')));
     await user.page.evaluate(() => localStorage.setItem('throng another\ndrafts', '{}'));
+    await user.sees('#badge', '1');
     await user.click('#sign-out');
     await lacks(user, '.app');
     await user.frames();
     const stored = await user.page.evaluate(() => [localStorage, sessionStorage].flatMap(Object.keys).filter((key) => key.includes('\n')));
     assert.deepEqual(stored, ['throng another\ndrafts']);
+    await user.sees('#badge', '0');
   });
 });
 
