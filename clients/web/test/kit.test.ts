@@ -320,6 +320,13 @@ test('the kit copes with a failing renderer, a parent without a height, and a si
     user.errors.splice(0, Number.POSITIVE_INFINITY, ...user.errors.filter((error) => !/SyntaxError|not valid JSON/.test(error)));
   });
 
+  await context.test('the box has a height of its own, which its panes fill', async () => {
+    await user.page.$eval('.throng.open', (box) => (box as HTMLElement).style.setProperty('height', '100%'));
+    assert.deepEqual(await user.page.$$eval('.throng.open, .open .app', (all) => all.map((one) => one.clientHeight)), [400, 400]);
+    await user.frames();
+    assert.deepEqual(await user.page.evaluate(overflowing), []);
+  });
+
   await context.test('a sign-out leaves nothing of the user', async () => {
     await user.click('.open textarea');
     await user.type('secret');

@@ -50,10 +50,12 @@ export function Box({ className, style, children }: BoxProps & { children: React
               </p>
             }
           >
-            {children}
-            <ConnectionStatus />
-            <Toasts />
-            <Overlay />
+            <div className="box-area">
+              {children}
+              <ConnectionStatus />
+              <Toasts />
+              <Overlay />
+            </div>
           </ErrorBoundary>
         </KitContext.Provider>
       )}

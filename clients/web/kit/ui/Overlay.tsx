@@ -28,7 +28,7 @@ export function Modal({ label, className, anchor, children }: ModalProps): React
   useLayoutEffect(() => {
     const dialog = ref.current as HTMLDialogElement;
     const box = dialog.closest('.throng') as HTMLElement;
-    const panes = box.firstElementChild as HTMLElement;
+    const panes = box.querySelector('.box-area > *') as HTMLElement;
     const abort = new AbortController();
     if (kit.options.fillsPage) dialog.showModal();
     else {
