@@ -5,6 +5,7 @@ import { type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, us
 import { syncDrafts } from './composer/drafts.ts';
 import { resumeSending } from './composer/sending.ts';
 import { watchUnload } from './composer/uploads.ts';
+import { isTokenRefused, TOKEN_REFUSED } from './errors.ts';
 import { Kit, KitContext, ProviderState, useKit } from './kit.ts';
 import { useDesktopNotifications, useReplyNotifications } from './notifications/alerts.ts';
 import { useLocalMutes } from './notifications/mutes.ts';
@@ -23,9 +24,10 @@ const UNREACHABLE = 'The server cannot be reached. Check your connection and try
 export function ChatProvider(props: ChatProviderProps): ReactElement {
   const { client, route, children, ...options } = props;
   const user = useClientText(client, () => client?.user || options.user);
-  const why = useClientText(client, () => (!client || user || client.state.is === 'open' || client.state.code === 'closed' ? '' : client.state.why));
+  const why = useClientText(client, () => client && failureOf(client));
   useEffect(() => void (why && console.warn(`throng: ${why}`)), [why]);
-  const failure = why && translate(client?.state.is === 'closed' ? DISCONNECTED : UNREACHABLE, {}, options.strings).join('');
+  const problem = client?.state.is === 'closed' ? DISCONNECTED : client && isTokenRefused(client.state) ? TOKEN_REFUSED : UNREACHABLE;
+  const failure = why && !user ? translate(problem, {}, options.strings).join('') : '';
   // biome-ignore lint/correctness/useExhaustiveDependencies: other properties must not replace the state
   const kit = useMemo(() => (client && user ? new Kit(new ProviderState(client, user, props)) : undefined), [client, user]);
   if (kit) kit.provider.options = props;
@@ -47,6 +49,11 @@ export function ChatProvider(props: ChatProviderProps): ReactElement {
       </KitContext.Provider>
     </ThrongProvider>
   );
+}
+
+/** The reason for the developer, if the first connection fails or a token is refused. */
+function failureOf({ state, user }: Client): string {
+  return state.is !== 'open' && state.code !== 'closed' && (!user || isTokenRefused(state)) ? (state.why ?? '') : '';
 }
 
 /** Follows a text in the client's state. It is empty on a server and during hydration. */

@@ -1,5 +1,5 @@
 // Turns failures into sentences for people. The messages of the SDK and the cluster are written for developers.
-import { type ErrorCode, type RateLimit, ThrongError } from '@throng/client';
+import { type ErrorCode, type RateLimit, type State, ThrongError } from '@throng/client';
 import { deadlineOf, fileSizeOf } from './format.ts';
 import type { Kit } from './kit.ts';
 import type { TextKey } from './strings.ts';
@@ -10,6 +10,11 @@ export class AppError extends Error {
 }
 
 const BUSY = 'The server is busy. Try again in a moment.';
+
+export const TOKEN_REFUSED = 'Your sign-in was not accepted. Sign in again if this continues.';
+
+/** The client keeps asking the back end for another token. */
+export const isTokenRefused = (state: State): boolean => state.is === 'connecting' && /^token_/.test(state.code ?? '');
 
 const ERROR_TEXTS: Partial<Record<ErrorCode, TextKey>> = {
   already_exists: 'This name is taken.',

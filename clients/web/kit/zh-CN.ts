@@ -230,6 +230,7 @@ export default {
   'This message was not confirmed in time.': '此消息未能及时确认。',
   'Your account is suspended.': '你的账号已被停用。',
   'This message no longer exists.': '此消息已不存在。',
+  'Your sign-in was not accepted. Sign in again if this continues.': '登录未通过验证。如果问题持续，请重新登录。',
   'The file storage cannot be reached.': '无法连接文件存储。',
   'This channel was archived.': '此频道已被归档。',
   'You did not have permission.': '你当时没有权限。',

@@ -349,3 +349,13 @@ test('a box says so if the first connection fails, and the console has the reaso
   await user.page.goto(`${origin}/shop.html`);
   await Promise.all([has(user, '.throng > [role=alert]'), log.has(/throng: .*invalid `addresses`/)]);
 });
+
+test('a box says so if the token is refused, with and without the property `user`', async (context) => {
+  const user = await User.visit(context, browser, DESKTOP, 'visitor', 'about:blank', { '/chat/token': async () => '<html>401</html>' });
+  for (const [known, notice] of Object.entries({ '': '.throng > [role=alert]', yes: '.connection' })) {
+    const log = new Output();
+    user.page.on('console', (message) => log.add(message.text()));
+    await user.page.goto(`${origin}/parts.html?user=ann&group=cafe&root=1-1&known=${known}`);
+    await Promise.all([user.sees(notice, '登录未通过验证'), log.has(/throng: /)]);
+  }
+});

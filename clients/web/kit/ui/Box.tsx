@@ -2,7 +2,7 @@
 import { useConnectionState, useRateLimits } from '@throng/client/react';
 import { type HTMLAttributes, type ReactElement, type ReactNode, useContext, useLayoutEffect, useMemo, useRef } from 'react';
 import { delaysSends } from '../conversation/Delay.tsx';
-import { endOf, rateLimitTextOf } from '../errors.ts';
+import { endOf, isTokenRefused, rateLimitTextOf, TOKEN_REFUSED } from '../errors.ts';
 import { Kit, KitContext, useKit } from '../kit.ts';
 import { useStore } from '../state/store.ts';
 import { ErrorBoundary } from './ErrorBoundary.tsx';
@@ -93,7 +93,7 @@ function ConnectionStatus(): ReactNode {
           <span className="spinner" />
           {state.is === 'connecting' && state.code === 'rate_limited'
             ? kit.t('You are connected in too many windows or on too many devices. Close one to continue here.')
-            : kit.t('Reconnecting… Messages are sent when the connection is back.')}
+            : kit.t(isTokenRefused(state) ? TOKEN_REFUSED : 'Reconnecting… Messages are sent when the connection is back.')}
         </p>
       )}
       {state.is === 'open' && !state.why && limit && (

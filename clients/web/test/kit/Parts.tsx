@@ -5,11 +5,12 @@ import zhCN from '@throng/client/kit/zh-CN';
 import { useNewClient } from '@throng/client/react';
 import { type ReactNode, useState } from 'react';
 
-const { user = '', group = '', root = '', theme = 'light' } = Object.fromEntries(new URLSearchParams(location.search));
+const { user = '', group = '', root = '', theme = 'light', known } = Object.fromEntries(new URLSearchParams(location.search));
 const [epoch = 0, seq = 0] = root.split('-').map(Number);
 
 const custom: Partial<ChatProviderProps> = {
   theme: theme as 'light' | 'dark',
+  ...(known && { user }),
   locale: 'zh-CN',
   strings: { ...zhCN, '{count} replies': { other: '共 {count} 条' } },
   avatarUrl: ({ avatarUrl }) => avatarUrl && new URL(avatarUrl).pathname,
