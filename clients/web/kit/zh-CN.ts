@@ -469,6 +469,7 @@ export default {
   'If you turn this off, others cannot see what you have read, and you cannot see what they have read.': '关闭后，其他人看不到你的已读状态，你也看不到他们的。',
   'This app has turned read receipts off for everybody.': '此应用已为所有人关闭已读回执。',
   'You cannot start a direct chat with yourself.': '你不能和自己私聊。',
+  'Choose a suggestion, or type the whole name.': '请从建议中选择，或输入完整的名称。',
   'Nobody named {name} has signed in yet.': '还没有名为 {name} 的用户登录过。',
   'You cannot message {name}: they have blocked you, or the app has turned direct chats off.': '无法给 {name} 发消息：对方已屏蔽你，或应用已关闭私聊。',
   '{name} is blocked.': '已屏蔽 {name}。',

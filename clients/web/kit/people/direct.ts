@@ -22,14 +22,15 @@ export function peerOf(kit: Kit, group: string, row: Listed | undefined): string
   return isDirect(group) ? (row?.peer ?? started(kit).get(group) ?? '') : undefined;
 }
 
-export async function startChat(kit: Kit, peer: string): Promise<void> {
+/** `ifUnknown` replaces the sentence for a user who does not exist. */
+export async function startChat(kit: Kit, peer: string, ifUnknown?: string): Promise<void> {
   if (peer === kit.client.user) throw new AppError(kit.t('You cannot start a direct chat with yourself.'));
   // A blocked user cannot open the chat again, but may still read it.
   const { group, channel } =
     kit.client.list.all.find((row) => row.peer === peer) ??
     (await kit.client
       .openDirect(peer)
-      .catch(explain('target_unknown', kit.t('Nobody named {name} has signed in yet.', { name: nameOf(kit, peer) })))
+      .catch(explain('target_unknown', ifUnknown ?? kit.t('Nobody named {name} has signed in yet.', { name: nameOf(kit, peer) })))
       .catch(
         explain('forbidden', kit.t('You cannot message {name}: they have blocked you, or the app has turned direct chats off.', { name: nameOf(kit, peer) })),
       ));

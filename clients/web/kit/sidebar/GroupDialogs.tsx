@@ -183,7 +183,8 @@ export function StartDirectChat(): ReactElement {
   const groups = client.list.snapshot.filter((row) => !row.peer).map((row) => row.group);
   const start = async (fields: Fields): Promise<void> => {
     const [other = ''] = await resolveNames(kit, groups, [checkName(kit, fields('name').replace(/^\s*@/, ''))]);
-    await startChat(kit, other);
+    const hasSuggestions = kit.find('.suggested button') !== undefined;
+    await startChat(kit, other, hasSuggestions ? kit.t('Choose a suggestion, or type the whole name.') : undefined);
   };
   return (
     <FormDialog title={kit.t('New direct message')} action={kit.t('Open')} submit={start}>
