@@ -614,8 +614,7 @@ fn plans(
             webhooks: Default::default(),
         };
         file.webhooks.allow_loopback = true;
-        file.settings.console = true;
-        file.settings.files = files.settings.clone();
+        (file.settings.console, file.settings.files) = (true, files.settings.clone());
         if env!("THRONG_OPT_LEVEL") == "0" {
             file.settings.search.timeout_ms = UNOPTIMISED_SEARCH_TIMEOUT_MS;
         }
