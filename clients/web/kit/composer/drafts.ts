@@ -5,7 +5,7 @@ import type { Kit } from '../kit.ts';
 import type { ConversationId } from '../options.ts';
 import { isPageFocused } from '../state/focus.ts';
 import { ChannelTable, conversationOf, perClient } from '../state/session.ts';
-import { withDisplayNames } from './picks.ts';
+import { forgetPicks, withDisplayNames } from './picks.ts';
 
 /** SPEC.md section 5.10. */
 const SAVE_EVERY_MS = 2_000;
@@ -75,8 +75,9 @@ export async function fetchDraft(kit: Kit, conversation: ConversationId): Promis
   if (before.isDirty || conversation.root) return;
   const text = await kit.client.draft(conversation.group, conversation.channel).catch(() => before.text);
   const current = draftOf(kit, conversation);
-  if (!isCopyOf(text, before.text) && !current.isDirty && current.text === before.text)
-    updateDraft(kit, conversation, { text, isShared: text !== '', known: [text] });
+  if (isCopyOf(text, before.text) || current.isDirty || current.text !== before.text) return;
+  forgetPicks(kit, conversation.group, text);
+  updateDraft(kit, conversation, { text, isShared: text !== '', known: [text] });
 }
 
 /** Saves a text, unless that would overwrite unseen text of another device. The draft then gets both, and is saved later. */
@@ -87,7 +88,10 @@ async function upload(kit: Kit, conversation: ConversationId, text: string, sign
   if (signal.aborted) return;
   const current = draftOf(kit, conversation);
   const isSeen = current.text.startsWith(remote) || [...before.known, ...current.known].some((known) => isCopyOf(remote, known));
-  if (!isSeen) return updateDraft(kit, conversation, { text: [remote, current.text].filter(Boolean).join('\n'), isDirty: true, known: [remote] });
+  if (!isSeen) {
+    forgetPicks(kit, conversation.group, remote);
+    return updateDraft(kit, conversation, { text: [remote, current.text].filter(Boolean).join('\n'), isDirty: true, known: [remote] });
+  }
   // The text was sent meanwhile.
   if (text !== '' && current.text === '') return;
   updateDraft(kit, conversation, { known: [remote, text.slice(0, REMOTE_BYTES_MAX)] });

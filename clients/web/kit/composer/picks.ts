@@ -17,7 +17,7 @@ export const picksIn = (kit: Kit, group: string): Map<string, string> => new Map
 
 /** Returns the text that stands for a user in a field. A name that already stands for somebody else gets the user's tag. */
 export function pickName(kit: Kit, group: string, user: string, name = nameOf(kit, user)): string {
-  if (kit.options.showUserNames || name === user) return user;
+  if (kit.options.showUserNames) return user;
   const all = [...picksIn(kit, group)];
   const isTaken = (label: string): boolean => isEveryone(label) || all.some((pick) => isSameName(pick[0], label) && pick[1] !== user);
   const label = [name, name + tagOf(user)].find((candidate) => !isTaken(candidate)) ?? user;
@@ -36,9 +36,17 @@ export function resolvePicks(kit: Kit, group: string, text: string, others: stri
   return { text: editProse(text, edits), users: edits.map(({ user }) => user) };
 }
 
-/** The reverse, for a message that returns to the composer or is copied. */
-export function withDisplayNames(kit: Kit, group: string, text: string, users: readonly string[]): string {
+/** Drops the picks in a text from another device, where the same names may stand for other people. */
+export function forgetPicks(kit: Kit, group: string, text: string): void {
+  const all = [...picksIn(kit, group)];
+  const named = matchNames(text, [...picksIn(kit, group).keys()]).map(({ name }) => name);
+  const others = all.filter(([label]) => !named.includes(label));
+  if (named.length > 0) picks(kit).set({ group, channel: '' }, others);
+}
+
+/** The reverse of `resolvePicks`. A text that does not return to the composer records no picks. */
+export function withDisplayNames(kit: Kit, group: string, text: string, users: readonly string[], recordsPicks = true): string {
   if (kit.options.showUserNames) return text;
-  const edits = matchNames(text, users).map((match) => ({ ...match, text: `@${pickName(kit, group, match.name)}` }));
+  const edits = matchNames(text, users).map((match) => ({ ...match, text: `@${recordsPicks ? pickName(kit, group, match.name) : nameOf(kit, match.name)}` }));
   return editProse(text, edits);
 }

@@ -3,7 +3,7 @@ import type { Attachment, ThrongError } from '@throng/client';
 import { AppError, describeUpload } from '../errors.ts';
 import { type Kit, useKit } from '../kit.ts';
 import type { ConversationId } from '../options.ts';
-import { isSigningOut, keyOf, perClient } from '../state/session.ts';
+import { isSigningOut, keyOf, lifetime, perClient } from '../state/session.ts';
 import { Store, useStore } from '../state/store.ts';
 import { restoreText } from './drafts.ts';
 import { prepare } from './prepare.ts';
@@ -53,6 +53,8 @@ export function watchUnload(kit: Kit): () => void {
   };
   addEventListener('beforeunload', (event) => allUploads(kit).length > 0 && !isSigningOut(kit).get() && event.preventDefault(), { signal: abort.signal });
   addEventListener('pagehide', discardAll, { signal: abort.signal });
+  // A host may close the client and keep the page. That can follow the returned function, so this listener stays.
+  lifetime(kit).addEventListener('abort', discardAll);
   return () => abort.abort();
 }
 

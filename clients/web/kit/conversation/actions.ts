@@ -92,7 +92,7 @@ export function allActions(kit: Kit, entry: Entry, scope: MessageScope, anchor: 
       entry.text !== '' && {
         label: kit.t('Copy text'),
         icon: Copy,
-        run: () => copy(kit, withDisplayNames(kit, group, entry.text, entry.mentions.users), kit.t('Text copied.')),
+        run: () => copy(kit, withDisplayNames(kit, group, entry.text, entry.mentions.users, false), kit.t('Text copied.')),
       },
     kit.options.hrefOf && {
       label: kit.t('Copy link'),

@@ -45,13 +45,14 @@ async function change(kit: Kit, conversation: ConversationId, write: Promise<voi
 /** The web app of release 524a827 stored one table for all users of a browser. The first who signs in takes it over. */
 function importLegacyMutes(kit: Kit): void {
   try {
-    for (const [key, until] of Object.entries(JSON.parse(localStorage.getItem(LEGACY_KEY) ?? '{}'))) {
+    const table = localStorage.getItem(LEGACY_KEY);
+    localStorage.removeItem(LEGACY_KEY);
+    for (const [key, until] of Object.entries(JSON.parse(table ?? '{}'))) {
       if (typeof until === 'number') localMutes(kit).set(conversationOf(key), until < LEGACY_FOREVER ? until : FOREVER);
     }
   } catch {
-    // A damaged table is dropped.
+    // A damaged table is dropped, and blocked storage has none.
   }
-  localStorage.removeItem(LEGACY_KEY);
 }
 
 /** Moves each mute to the cluster, unless the channel has a setting there. Any other failure leaves the rest for the next connection. */

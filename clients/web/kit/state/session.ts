@@ -7,12 +7,14 @@ import { hasShapeOf, Store } from './store.ts';
 
 type StorageArea = 'localStorage' | 'sessionStorage';
 
-/** Returns the accessor of a value that each client gets on first use. */
+/** Returns the accessor of a value that each client gets on first use. It gets another if its user turns out not to be the one that the host has named. */
 export function perClient<T>(create: (kit: Kit) => T): (kit: Kit) => T {
-  const values = new WeakMap<Client, T>();
+  const values = new WeakMap<Client, Map<string, T>>();
   return (kit) => {
-    if (!values.has(kit.client)) values.set(kit.client, create(kit));
-    return values.get(kit.client) as T;
+    const byUser = values.get(kit.client) ?? new Map<string, T>();
+    values.set(kit.client, byUser);
+    if (!byUser.has(kit.user)) byUser.set(kit.user, create(kit));
+    return byUser.get(kit.user) as T;
   };
 }
 
