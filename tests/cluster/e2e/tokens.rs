@@ -79,8 +79,10 @@ async fn an_edge_accepts_the_token_of_each_example_in_the_manual() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("throng-data");
     let _system = up(&data, 1);
-    let languages = PAGE.matches("\n```\n").count();
-    assert_eq!(languages, EXAMPLES.len(), "every block of the page is run");
+    // pages.rs runs the shell blocks, and checks their responses.
+    let fences = |language: &str| PAGE.matches(&format!("\n```{language}\n")).count();
+    let programs = fences("") - fences("sh") - fences("json") - fences("mermaid");
+    assert_eq!(programs, EXAMPLES.len(), "every program of the page is run");
     for example in EXAMPLES {
         let Some(token) = example.token(dir.path()) else {
             continue;
