@@ -85,6 +85,15 @@ fn the_web_sdk_passes_its_vector_client_list_and_size_tests() {
 }
 
 #[test]
+fn the_examples_of_the_feature_pages_print_what_the_pages_show() {
+    if *PACKAGES {
+        let throng = throng();
+        let binary = throng.path().to_str().expect("a path in UTF-8");
+        script(&["scripts/test.mjs", "features"], &[("THRONG", binary)]);
+    }
+}
+
+#[test]
 fn two_people_chat_in_browsers() {
     in_a_browser("page", "two people chat");
 }
