@@ -128,8 +128,8 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/operate/membership.md",
-        "throng ctl node add",
-        "tests/cluster/e2e/nodes.rs, at addresses that are free",
+        "--cluster throng-data-by-hand",
+        "tests/cluster/e2e/nodes.rs and pages/install.rs, at addresses that are free",
     ),
     (
         "docs/operate/backup.md",
@@ -138,13 +138,28 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/operate/backup.md",
-        "s3://BUCKET/monday",
+        "s3://BUCKET/",
         "tests/cluster/e2e/backup.rs, with a store on this machine",
     ),
     (
         "docs/operate/backup.md",
-        "--incremental",
-        "tests/cluster/e2e/backup.rs, with a store on this machine",
+        "/var/lib/throng",
+        "tests/cluster/e2e/recover.rs, without the package",
+    ),
+    (
+        "docs/operate/backup.md",
+        "/root/throng",
+        "tests/cluster/e2e/recover.rs, without the package",
+    ),
+    (
+        "docs/operate/backup.md",
+        "systemctl",
+        "tests/cluster/e2e/recover.rs, without the package",
+    ),
+    (
+        "docs/operate/backup.md",
+        "rehearsal",
+        "nowhere: it needs Ctrl-C and a second terminal; tests/cluster/e2e/recover.rs takes its steps without `up`",
     ),
     (
         "docs/operate/sizing.md",
@@ -178,12 +193,12 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/operate/kubernetes.md",
-        "kubectl",
+        "",
         "tests/deploy/chart.py, which takes these steps with the rendered pods as processes",
     ),
     (
         "docs/operate/compose.md",
-        "docker compose up",
+        "docker compose",
         "nowhere: it needs a container engine; tests/deploy/compose.py runs the services as processes",
     ),
     (
@@ -230,6 +245,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "docs/tutorial.md",
         "",
         "every block in clients/web/test/tutorial.test.ts, with a browser",
+    ),
+    (
+        "docs/backend/node-hooks.md",
+        "",
+        "every block in clients/web/test/tutorial.test.ts, in the tutorial's app",
     ),
     (
         "clients/rust/README.md",
