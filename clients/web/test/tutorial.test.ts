@@ -1,12 +1,14 @@
-// Follows docs/tutorial.md in an empty directory, with the page's own files and commands. THRONG is the binary.
+// Follows docs/tutorial.md and then docs/backend/node-hooks.md in an empty directory, with the pages' own files and commands. THRONG is the binary.
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, type TestContext, test } from 'node:test';
 import type { Browser, Page } from 'puppeteer-core';
-import { launch, PATIENCE_MS } from './browser.ts';
+import { DESKTOP, User } from './app.ts';
+import { launch } from './browser.ts';
 import { freePorts, Program, run } from './project.ts';
+import { choose, fill, forgive, has, lacks, submit, textsOf } from './shell.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'throng-tutorial-'));
 const root = join(scratch, 'empty');
@@ -15,8 +17,11 @@ const [pagePort, backEndPort] = (await freePorts(2)) as [number, number];
 const PAGE = `http://localhost:${pagePort}`;
 const BACK_END = `http://127.0.0.1:${backEndPort}`;
 const PICTURE = '../../docs/web-app.webp';
+const NPM_OPTIONS = { npm_config_ignore_scripts: 'true', npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
+const LINES_MAX = 100;
+const CODE_BLOCK = /^```(\w+)\n([\s\S]*?)^```/gm;
 
-const example = JSON.parse(readFileSync('examples/react-chat/package.json', 'utf8'));
+const example = JSON.parse(readFileSync('examples/kit/package.json', 'utf8'));
 /** The reader gets the latest versions. Here they are fixed, so that a new release cannot fail the test. */
 const VERSIONS: Record<string, string> = {
   ...example.dependencies,
@@ -27,13 +32,17 @@ const VERSIONS: Record<string, string> = {
 };
 const pin = (word: string): string => word.replace(/^([\w-]+)(@\d+)?$/, (_, name: string) => (VERSIONS[name] ? `${name}@${VERSIONS[name]}` : word));
 
-const steps = readFileSync('../../docs/tutorial.md', 'utf8')
-  .replace(/\b(5173|3000)\b/g, (port) => String(port === '5173' ? pagePort : backEndPort))
-  .replace(/^npm install .*/gm, (line) => line.split(' ').map(pin).join(' '))
-  .split(/^## \d\. /m);
+/** The numbered steps of a page, after its introduction, with free ports and fixed versions. */
+const stepsOf = (page: string): string[] =>
+  readFileSync(`../../docs/${page}`, 'utf8')
+    .replace(/\b(5173|3000)\b/g, (port) => String(port === '5173' ? pagePort : backEndPort))
+    .replace(/^npm install .*/gm, (line) => line.split(' ').map(pin).join(' '))
+    .split(/^## \d\. /m);
+
+const tutorial = stepsOf('tutorial.md');
+const hooks = stepsOf('backend/node-hooks.md');
 
 const programs: Program[] = [];
-const pageErrors: string[] = [];
 let browser: Browser | undefined;
 
 after(async () => {
@@ -53,14 +62,14 @@ function patch(diff: string): void {
 }
 
 /** Writes and edits the files of a step, and returns its shell blocks, of which there must be `count`. */
-function follow(step: number, count: number): string[] {
+function follow(step: string | undefined, count: number): string[] {
   const commands: string[] = [];
-  for (const [, language, code = ''] of (steps[step] ?? '').matchAll(/^```(\w+)\n([\s\S]*?)^```/gm)) {
+  for (const [, language, code = ''] of (step ?? '').matchAll(CODE_BLOCK)) {
     if (language === 'sh') commands.push(code.trim());
     else if (language === 'diff') patch(code);
     else writeFileSync(join(app, code.match(/^(?:\/\/|<!--) (\S+)/)?.[1] ?? assert.fail(`no file name in:\n${code}`)), code);
   }
-  assert.equal(commands.length, count, `the commands of step ${step}`);
+  assert.equal(commands.length, count, `the commands of “${step?.split('\n')[0]}”`);
   return commands;
 }
 
@@ -77,33 +86,48 @@ async function start(cwd: string, command: string, ready: RegExp): Promise<Progr
 /** A packed archive replaces the SDK's git URL, whose installation .ci/install-examples covers. */
 async function install(commands: string): Promise<void> {
   const archive = (await run('.', 'npm', ['pack', '--pack-destination', scratch])).trim().split('\n').at(-1) ?? '';
-  const options = { npm_config_ignore_scripts: 'true', npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
-  await shell(root, commands.replace('"git+$GIT_URL"', `'${join(scratch, archive)}'`), options);
+  await shell(root, commands.replace('"git+$GIT_URL"', `'${join(scratch, archive)}'`), NPM_OPTIONS);
 }
 
-async function logIn(user: string): Promise<Page> {
-  const page = await ((await browser?.createBrowserContext())?.newPage() as Promise<Page>);
-  page.setDefaultTimeout(PATIENCE_MS);
-  page.on('pageerror', (error) => pageErrors.push(String(error)));
-  await page.goto(PAGE);
-  await (await page.waitForSelector('[name=user]'))?.type(`${user}\n`);
-  await page.waitForSelector('[name=text]');
-  return page;
+/** Opens the page in a window without a session, logs in, and joins the group. */
+async function enter(context: TestContext, browser: Browser, name: string): Promise<User> {
+  const user = await User.visit(context, browser, DESKTOP, name, PAGE);
+  await user.page.waitForSelector('[name=user]');
+  await Promise.all([user.page.waitForNavigation(), submit(user, 'user', name)]);
+  await user.press('Join cafe');
+  await Promise.all([user.placed(), has(user, 'textarea')]);
+  return user;
 }
 
-async function send(page: Page, text: string): Promise<void> {
-  await page.waitForSelector('[name=text]:not([readonly])');
-  await page.$eval('[name=text]', (input) => (input as HTMLInputElement).select());
-  await page.type('[name=text]', `${text}\n`);
+/** Presses a button in the toolbar of the message with a text. */
+async function act(user: User, text: string, button: string): Promise<void> {
+  await user.sees('.message[data-seq]', text);
+  const seq = await user.page.$$eval('.message', (all, text) => all.find((one) => one.textContent.includes(text))?.getAttribute('data-seq'), text);
+  const message = `.message[data-seq="${seq}"]`;
+  await user.page.hover(message);
+  await user.press(button, message);
 }
 
-const logs = (): string => [...pageErrors, ...programs.map((program) => program.text)].join('\n');
-const textOf = (page: Page): Promise<string> => page.evaluate(() => document.body.textContent ?? '');
-
-async function sees(page: Page, text: string): Promise<void> {
-  const shown = page.waitForFunction((text) => document.body.textContent?.includes(text), { polling: 50 }, text);
-  await shown.catch(async () => assert.fail(`no "${text}" in: ${await textOf(page)}\n${logs()}`));
+/** Presses a button of the console, and confirms its dialog. */
+async function confirm(staff: User, button: string): Promise<void> {
+  await staff.press(button);
+  await staff.sees('dialog [type=submit]', button);
+  await staff.click('dialog [type=submit]');
+  await lacks(staff, 'dialog');
 }
+
+async function sendPicture(user: User): Promise<void> {
+  const [chooser] = await Promise.all([user.page.waitForFileChooser(), user.press('Attach files')]);
+  await chooser.accept([PICTURE]);
+  await user.click('.send[aria-disabled=false]');
+}
+
+const seesPictures = (user: User, count: number): Promise<void> =>
+  user.until(
+    `${count} pictures`,
+    (count) => [...document.querySelectorAll<HTMLImageElement>('.message[data-seq] img')].filter((image) => image.naturalWidth).length === count,
+    count,
+  );
 
 /** The browser cannot get the cluster's keys or the session secret, from Vite or from the back end. */
 async function assertNoSecrets(page: Page): Promise<void> {
@@ -122,59 +146,134 @@ async function assertUnauthorized(path: string): Promise<void> {
   assert.equal(response.status, 401, path);
 }
 
-test('the tutorial leads from an empty directory to a chat with a picture, a hook and a webhook', async () => {
-  assert.equal(steps.length - 1, 6);
+/** The token is for the session's user, whichever user the request names. */
+async function assertOwnToken({ name, page }: User): Promise<void> {
+  const { token } = await page.evaluate(async () => (await fetch('/api/token?user=Owner', { method: 'POST', body: new URLSearchParams('user=Owner') })).json());
+  assert.equal(JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString()).sub, name);
+}
+
+test(`the tutorial has at most ${LINES_MAX} lines to type, with its commands, comments and blank lines`, (context) => {
+  const text = tutorial.join('');
+  const blocks = [...text.matchAll(CODE_BLOCK)];
+  assert.equal(text.match(/```/g)?.length, 2 * blocks.length, 'every block is counted');
+  const lines = blocks.flatMap(([, language, code = '']) => (language === 'mermaid' ? [] : code.trimEnd().split('\n')));
+  context.diagnostic(`${lines.length} lines`);
+  assert.ok(lines.length <= LINES_MAX, `${lines.length} lines`);
+  assert.ok(lines.every((line) => line.length <= 110));
+});
+
+test('the tutorial leads from an empty directory to a moderated chat, and its sequel adds a hook and a webhook', async (context) => {
+  assert.deepEqual([tutorial.length - 1, hooks.length - 1], [6, 3]);
   mkdirSync(root);
-  const [up = '', setUp = ''] = follow(1, 2);
-  await start(root, `${up.replace(/^throng/, `'${process.env['THRONG'] ?? 'throng'}'`)} --core-nodes 1 --supervised`, /Ctrl-C/);
+  const [up = ''] = follow(tutorial[1], 1);
+  const cluster = await start(root, `${up.replace(/^throng/, `'${process.env['THRONG'] ?? 'throng'}'`)} --core-nodes 1 --supervised`, /Ctrl-C/);
+
+  const [setUp = ''] = follow(tutorial[2], 1);
   await install(setUp);
 
-  const [serve = '', curl = ''] = follow(2, 2);
+  const [serve = ''] = follow(tutorial[3], 1);
   let backEnd = await start(app, serve, /^listening/m);
   const restart = async (): Promise<void> => {
     await backEnd.stop();
     backEnd = await start(app, serve, /^listening/m);
   };
-  assert.match(await shell(app, curl), /^{"user":"ann"}{"token":"[\w.-]+","expires_s":\d+}$/);
-  await assertUnauthorized('/api/token');
+  for (const path of ['/api/token', '/api/edges']) await assertUnauthorized(path);
+  assert.equal((await fetch(`${BACK_END}/api/login`, { method: 'POST', body: new URLSearchParams('user=Owner') })).status, 400);
 
-  const [vite = ''] = follow(3, 1);
-  const startVite = (): Promise<Program> => start(app, vite.replace('npx ', 'node_modules/.bin/'), /Local:/);
-  const devServer = await startVite();
-  browser = await launch();
-  const [ann, bob] = [await logIn('ann'), await logIn('bob')];
-  await send(ann, '<i>Hello</i>');
-  await sees(bob, 'ann: <i>Hello</i>');
-  await assertNoSecrets(bob);
+  const [vite = ''] = follow(tutorial[4], 1);
+  await start(app, vite.replace('npx ', 'node_modules/.bin/'), /Local:/);
 
-  // Vite reloads a page at some time after an edit, which would race with the typing. So the pages are left, and opened again.
-  for (const page of [ann, bob]) await page.goto('about:blank');
-  await devServer.stop();
-  follow(4, 0);
-  await startVite();
-  for (const page of [ann, bob]) await page.goto(PAGE);
-  await sees(ann, 'ann: <i>Hello</i>');
-  await (await ann.waitForSelector('input[type=file]'))?.uploadFile(PICTURE);
-  await send(ann, 'Look');
-  await bob.waitForFunction(() => document.querySelector('img')?.naturalWidth, { polling: 50 });
+  follow(tutorial[5], 0);
+  // The flag stands for the click that continues past the warning about the console's certificate.
+  browser = await launch('chrome', ['--ignore-certificate-errors']);
+  const [ann, bob] = [await enter(context, browser, 'ann'), await enter(context, browser, 'bob')];
+  await assertNoSecrets(bob.page);
+  await assertOwnToken(bob);
+  await ann.send('Hello');
+  await act(bob, 'Hello', 'Add reaction');
+  await has(bob, 'dialog input:focus');
+  await bob.type('rocket');
+  await bob.press('rocket');
+  await ann.sees('.reactions', '🚀 1');
+  await act(bob, 'Hello', 'Reply in thread');
+  await bob.click('.thread textarea');
+  await bob.type('<i>Welcome</i>');
+  await bob.page.keyboard.press('Enter');
+  await ann.sees('.thread-link', '1 reply');
+  await ann.click('.thread-link');
+  await ann.sees('.thread .message', '<i>Welcome</i>');
+  await sendPicture(ann);
+  await seesPictures(bob, 1);
+  await bob.page.reload();
+  await Promise.all([seesPictures(bob, 1), bob.sees('.reactions', '🚀 1'), bob.sees('.thread-link', '1 reply')]);
+  await ann.shoot('tutorial-chat');
 
-  follow(5, 0);
+  follow(tutorial[6], 0);
+  const link = cluster.text.match(/https:\/\/127\.0\.0\.1:\d+\/console\/#token=\S+/)?.[0] ?? assert.fail(cluster.text);
+  const staff = await User.visit(context, browser, DESKTOP, 'staff', link);
+  await choose(staff, 'Word lists', 'New word list');
+  await fill(staff, '[name=name]', 'mild');
+  await fill(staff, '[name=words]', 'darn');
+  await staff.press('Save');
+  await staff.sees('h1', 'mild');
+  await confirm(staff, 'Use');
+  await bob.send('darn it');
+  await Promise.all([ann, bob].map((user) => user.sees('.message[data-seq]', '**** it')));
+
+  await bob.send('Buy cheap watches');
+  await act(ann, 'Buy cheap watches', 'More');
+  await choose(ann, 'Report', 'Report');
+  await ann.sees('.toast', 'is reported');
+  await choose(staff, 'Reports', 'Review');
+  await staff.sees('blockquote', 'Buy cheap watches');
+  // Once the membership has loaded, Mute appears where Ban was.
+  await staff.sees('main', 'Member of');
+  await confirm(staff, 'Ban');
+  await staff.sees('.badge', 'Banned until');
+  await bob.sees('.throng', 'You are no longer a member of this group');
+  await bob.shoot('tutorial-banned');
+  await bob.press('Join cafe');
+  await bob.sees('.toast', 'You are banned from this group');
+  await confirm(staff, 'Delete message');
+  await Promise.all([ann.sees('.message', 'This message was deleted'), has(staff, '.empty')]);
+  assert.doesNotMatch((await textsOf(ann, '.message')).join(), /watches/);
+
+  await staff.press('Groups');
+  await submit(staff, 'group', 'cafe');
+  await staff.press('Bans');
+  await confirm(staff, 'Unban');
+  await bob.press('Join cafe');
+  await bob.sees('.message', 'This message was deleted');
+
+  const [addLibrary = ''] = follow(hooks[1], 1);
+  await shell(app, addLibrary, NPM_OPTIONS);
+
+  follow(hooks[2], 0);
   await restart();
-  await send(bob, 'see https://example.com');
-  await sees(bob, 'Links are not allowed.');
+  await ann.send('see https://example.com');
+  await ann.sees('.refusal', 'Links are not allowed.');
   await assertUnauthorized('/hooks/review');
+  // The hook admits a picture without a caption, and the word list is still in the policy.
+  await sendPicture(bob);
+  await seesPictures(ann, 2);
+  await bob.send('darn again');
+  await ann.sees('.message', '**** again');
 
-  const [read = ''] = follow(6, 1);
+  const [read = ''] = follow(hooks[3], 1);
   await restart();
-  await send(bob, 'For the record');
+  await bob.send('For the record');
   await backEnd.has(/^archived message.created$/m);
   assert.equal(JSON.parse(await shell(app, read)).data.message.text, 'For the record');
   await assertUnauthorized('/hooks/archive');
 
   // The session, the group, the hook and the webhook all survive a restart.
   await restart();
-  await ann.reload();
-  await send(ann, 'Still here');
-  await Promise.all([sees(bob, 'ann: Still here'), backEnd.has(/^archived message.created$/m), sees(ann, 'bob: For the record')]);
-  assert.doesNotMatch(await textOf(ann), /example\.com/);
+  await ann.page.reload();
+  await ann.sees('.message', 'For the record');
+  await ann.send('Still here');
+  await Promise.all([bob.sees('.message', 'Still here'), backEnd.has(/^archived message.created$/m)]);
+  assert.doesNotMatch((await textsOf(bob, '.message')).join(), /example\.com/);
+
+  // The browser logs the requests before the login, those for secrets and an icon, and the console's look-ups of absent sanctions.
+  for (const user of [ann, bob, staff]) forgive(user, /status of 40[134]|failed with status 401/);
 });
