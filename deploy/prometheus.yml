@@ -158,7 +158,7 @@ groups:
           summary: "{{ $labels.instance }} has no direct path to {{ $labels.core }}"
           description: "Service continues through another core node. Repair the network between the two, for UDP in both directions, and check the address that the edge has for that node."
       # A peer that is down exports no `throng_core_info`.
-      - alert: ThrongCoreNodesCut
+      - alert: ThrongCoreNodesPartitioned
         expr: |-
           throng_core_peer_reached == 0
           and on (job, peer) label_replace(throng_core_info, "peer", "$1", "core", "(.+)")

@@ -254,7 +254,7 @@ settings! {
         /// Rate at which each replica reads history to seal, compact or scrub it, in bytes per second, at least 64 KiB. Imports slow to it.
         seal_bytes_per_second: u64 = SealOptions::default().bytes_per_second => Live;
         /// Time after which a segment that has deleted or replaced text is rewritten, in seconds.
-        segment_purge_seconds: u64 = SealOptions::default().purge_after.as_secs() => Live;
+        segment_purge_after_seconds: u64 = SealOptions::default().purge_after.as_secs() => Live;
         /// Time in which the checksums of all segments are verified once, in the background, in seconds, at least 1.
         scrub_interval_seconds: u64 = SealOptions::default().scrub_interval.as_secs() => Live;
         /// Whether the node verifies its store at startup, except for the contents of segments. A damaged store is replaced with the data of the other nodes.

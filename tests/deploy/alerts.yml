@@ -51,7 +51,7 @@ tests:
       - expr: sum by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[15m]))
         eval_time: 11m
         exp_samples:
-          - {labels: '{alertname="ThrongCoreNodesCut",instance="cut"}', value: 1}
+          - {labels: '{alertname="ThrongCoreNodesPartitioned",instance="cut"}', value: 1}
           - {labels: '{alertname="ThrongElectionsFailing",instance="failing"}', value: 1}
           - {labels: '{alertname="ThrongPacketLoss",instance="lossy"}', value: 1}
           - {labels: '{alertname="ThrongEventLoopLagging",instance="starved"}', value: 1}

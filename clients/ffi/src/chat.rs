@@ -210,9 +210,9 @@ impl Chat {
     }
 
     // Centres the window on a message that the user is reading; without one, it follows the newest message. Does not block.
-    pub fn set_position(&self, seq: Option<u64>) {
+    pub fn set_window_anchor(&self, seq: Option<u64>) {
         if let Ok(chat) = self.chat() {
-            chat.set_position(seq.map(Seq));
+            chat.set_window_anchor(seq.map(Seq));
         }
     }
 

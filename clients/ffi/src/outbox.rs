@@ -117,7 +117,7 @@ impl From<throng_client::SendStatus> for SendStatus {
     fn from(status: throng_client::SendStatus) -> Self {
         use throng_client::SendStatus as Status;
         match status {
-            Status::Uploading { sent, total } => Self::Uploading { sent, total },
+            Status::Uploading { sent, total, .. } => Self::Uploading { sent, total },
             Status::Sending => Self::Sending,
             Status::Failed(error) => Self::Failed {
                 code: error.code_name().to_owned(),

@@ -85,8 +85,8 @@ class FileMethods(Calls):
         *,
         progress: Progress | None = None,
     ) -> None:
-        """Like `download`, for a file of `report_files`."""
-        await _save(lambda: self.report_files(group, channel, message), id, path, progress)
+        """Like `download`, for a file of `reported_file_urls`."""
+        await _save(lambda: self.reported_file_urls(group, channel, message), id, path, progress)
 
     async def prepare_upload(self, group: str, channel: str, id: int, size: int, media_type: str) -> UploadUrl | None:
         """Starts an upload under a random `id`. Repeat it after the `PUT`: `None` means that the file is stored."""
@@ -98,7 +98,7 @@ class FileMethods(Calls):
         """Returns short-lived download URLs for a message's attachments and thumbnails."""
         return await self._read_files(group, channel, message, reported=False)
 
-    async def report_files(self, group: str, channel: str, message: Position) -> FileUrls:
+    async def reported_file_urls(self, group: str, channel: str, message: Position) -> FileUrls:
         """Returns URLs for the files that a message's open report keeps. Needs the permission `delete_messages`."""
         return await self._read_files(group, channel, message, reported=True)
 

@@ -130,9 +130,9 @@ class Chat:
         """Yields the changes to `items`, starting from an empty list. Apply the splices of each change in order."""
         return _Diffs(self._chat)
 
-    def set_position(self, seq: int | None) -> None:
+    def set_window_anchor(self, seq: int | None) -> None:
         """Keeps the window around a visible message while the user is scrolled up; `None` follows the newest."""
-        self._chat.set_position(None if seq is None else native_number("seq", seq))
+        self._chat.set_window_anchor(None if seq is None else native_number("seq", seq))
 
     def audience(self) -> AsyncIterator[Audience]:
         """Yields the channel's typists and viewers, at once and after each change. Ends like the rows."""

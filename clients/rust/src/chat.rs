@@ -25,7 +25,7 @@ use crate::subscription::SubscribeOptions;
 use state::ChatState;
 use window::{WINDOW_MIN, Window};
 
-pub use view::{ChatView, RowContent, RowKey, Splice, ViewDiff, ViewRow};
+pub use view::{ChatDiff, ChatItem, ChatItemContent, ChatItemKey, ChatSplice, ChatView};
 
 /// A live view of a channel: its messages in their current state, including edits and hides from other devices.
 ///
@@ -185,7 +185,7 @@ impl Chat {
         }
     }
 
-    /// Bounds the chat to this many messages, and at least 8: the newest quarter, and the rest around [`Self::set_position`].
+    /// Bounds the chat to this many messages, and at least 8: the newest quarter, and the rest around [`Self::set_window_anchor`].
     /// The others become gaps, which load again. Choose many screens, such as 1,000. Pins are never evicted.
     ///
     /// The chats of a channel share their messages, so memory is freed only while each of them has a window.
@@ -200,7 +200,7 @@ impl Chat {
 
     /// Centres the window on a message that the user is reading, so that new messages do not evict it. `None`, the default, follows
     /// the newest message. [`Self::load`] sets the position to its anchor.
-    pub fn set_position(&self, seq: Option<Seq>) {
+    pub fn set_window_anchor(&self, seq: Option<Seq>) {
         self.window.send_if_modified(|window| {
             std::mem::replace(&mut window.position, seq) != seq && window.messages.is_some()
         });
@@ -275,7 +275,7 @@ impl Chat {
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let state = &self.shared.state;
         let is_newest = (anchor, direction) == (Seq(0), Direction::Before);
-        self.set_position((!is_newest).then_some(anchor));
+        self.set_window_anchor((!is_newest).then_some(anchor));
         if let Some(index) = state.index {
             return state.load_indexed(index, anchor, direction).await.map(drop);
         }

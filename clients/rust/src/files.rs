@@ -70,7 +70,7 @@ impl Client {
     }
 
     /// Reads download URLs for the files that a message's open report keeps, even after a recall. Requires `delete_messages`.
-    pub async fn report_files(
+    pub async fn reported_file_urls(
         &self,
         group: &GroupId,
         channel: &ChannelId,
@@ -79,7 +79,7 @@ impl Client {
         self.read_files(group, channel, position, true).await
     }
 
-    /// [`Self::report_files`] if `reported`, and otherwise [`Self::file_urls`].
+    /// [`Self::reported_file_urls`] if `reported`, and otherwise [`Self::file_urls`].
     #[doc(hidden)]
     pub async fn read_files(
         &self,

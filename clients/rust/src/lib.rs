@@ -75,7 +75,7 @@ mod unsent;
 
 pub use address::{AddressError, Transport};
 pub use channels::{Channels, GroupChannel};
-pub use chat::{Chat, ChatView, RowContent, RowKey, Splice, ViewDiff, ViewRow};
+pub use chat::{Chat, ChatDiff, ChatItem, ChatItemContent, ChatItemKey, ChatSplice, ChatView};
 pub use client::{Ack, ChangeAck, Client, Expansion, Fenced, Page, PendingSend};
 pub use config::{ClientConfig, StartOptions, StaticToken, TokenError, TokenSource, token_fn};
 pub use error::{CloseReason, ConnectError, RequestError, SendError};

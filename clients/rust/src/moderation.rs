@@ -82,7 +82,7 @@ pub struct ReportedMessage {
     pub versions: Vec<ReportedVersion>,
     /// The message's content type.
     pub content_type: String,
-    /// The message's files; see [`Client::report_files`].
+    /// The message's files; see [`Client::reported_file_urls`].
     pub attachments: Vec<Attachment>,
 }
 

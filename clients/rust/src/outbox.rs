@@ -142,6 +142,7 @@ pub enum SendStatus {
     /// It waits for a connection, for an earlier message, or for the next attempt of its upload.
     Waiting,
     /// Its files are being uploaded.
+    #[non_exhaustive]
     Uploading {
         /// The bytes sent of all its files.
         sent: u64,

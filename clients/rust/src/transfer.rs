@@ -102,7 +102,7 @@ impl Client {
         urls.download(id, path, &mut progress).await
     }
 
-    /// Like [`Self::download`], for a file of [`Self::report_files`].
+    /// Like [`Self::download`], for a file of [`Self::reported_file_urls`].
     pub async fn download_reported(
         &self,
         group: &GroupId,
@@ -112,7 +112,7 @@ impl Client {
         path: &Path,
         mut progress: impl FnMut(u64, u64) + Send,
     ) -> Result<u64, TransferError> {
-        let urls = self.report_files(group, channel, position).await?;
+        let urls = self.reported_file_urls(group, channel, position).await?;
         urls.download(id, path, &mut progress).await
     }
 }

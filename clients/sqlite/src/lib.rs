@@ -42,6 +42,7 @@ use database::{Database, Mode, State};
 use queue::{Job, Queue};
 
 pub use channels::ENTRIES_MAX;
+#[doc(hidden)]
 pub use profiles::PROFILES_MAX;
 pub use recovery::StoreDamage;
 

@@ -1,5 +1,5 @@
 // Formats times and counts in the provider's locale, and formats and validates names.
-import type { Entry, Listed } from '@throng/client';
+import type { Entry, ListedChannel } from '@throng/client';
 import { AppError } from './errors.ts';
 import type { Kit } from './kit.ts';
 import { perClient } from './state/session.ts';
@@ -60,7 +60,7 @@ export function repliesOf(kit: Kit, { annotations }: Entry): string | undefined 
 }
 
 /** The name of a channel as plain text. That of a direct chat is `peerName`. */
-export const labelOf = (row: Listed, peerName: string): string => peerName || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
+export const labelOf = (row: ListedChannel, peerName: string): string => peerName || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
 export function fileSizeOf(bytes: number, locale?: string): string {
   const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));

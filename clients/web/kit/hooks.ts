@@ -1,5 +1,5 @@
 // The hooks for a host that shows badges, or drives the chat from its own controls.
-import type { Listed } from '@throng/client';
+import type { ListedChannel } from '@throng/client';
 import { useContext, useEffect, useMemo, useState } from 'react';
 import { KitContext } from './kit.ts';
 import { badgeOf } from './notifications/levels.ts';
@@ -52,9 +52,9 @@ export interface ChatControls {
   /** Shows a notice that stays until the user dismisses it. */
   warn: (text: string) => void;
   /** A sentence for the user about a failure. */
-  describe: (error: unknown) => string;
+  describeError: (error: unknown) => string;
   /** The seq up to which the user has read a channel, including what the client has not reported yet. */
-  readPosition: (row: Listed) => number;
+  readPosition: (row: ListedChannel) => number;
   /**
    * Call it at sign-out. It erases the user's cached pictures, and ends the warning about unfinished uploads.
    * It also erases the user's keys in Web Storage, such as drafts and read positions, unless `keepStorage` is set.
@@ -70,7 +70,7 @@ export function useChatControls(): ChatControls | undefined {
       kit && {
         navigate: (to) => kit.navigate(to),
         warn: kit.showWarning,
-        describe: kit.describe,
+        describeError: kit.describe,
         readPosition: (row) => readOf(kit, row),
         endSession(options) {
           isSigningOut(kit).set(true);

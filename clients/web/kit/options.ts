@@ -11,7 +11,7 @@ export interface ConversationId {
 }
 
 /** The content of an invitation link. */
-export interface InvitationId {
+export interface InvitationRoute {
   group: string;
   code: string;
   /** Joins without asking, because the user has already agreed, as on a sign-in screen. */
@@ -20,7 +20,7 @@ export interface InvitationId {
 
 /** The open view. With a `thread`, `message` is one of its replies. */
 export type Route =
-  'home' | 'mentions' | 'threads' | InvitationId | { group: string; channel: string; thread?: Position | undefined; message?: Position | undefined };
+  'home' | 'mentions' | 'threads' | InvitationRoute | { group: string; channel: string; thread?: Position | undefined; message?: Position | undefined };
 
 /** How a navigation affects a history: `replace` is a redirect, and `back` returns from a thread to its channel or from a view to the list. */
 export type Navigation = 'push' | 'replace' | 'back';
@@ -80,7 +80,7 @@ export interface ChatProviderProps {
   /** The URL of a view. It enables "Copy link" and invitation links. */
   hrefOf?: ((to: Route) => string) | undefined;
   /** Called when a dialog or a panel covers the view, so that Back can `close` it. The returned function is called when it has closed. */
-  onCover?: ((close: () => void) => () => void) | undefined;
+  onOverlayOpen?: ((close: () => void) => () => void) | undefined;
 
   /** The language of dates, numbers and plural rules. By default the browser's. */
   locale?: string | undefined;

@@ -345,12 +345,12 @@ export class Client {
   }
 
   /** Lists a group's open reports of others' messages that the user can read, oldest first. Requires the permission `delete_messages`. */
-  reports(group: string, options: moderation.ReportOptions = {}): Promise<moderation.ReportedMessage[]> {
+  reports(group: string, options: moderation.ReportListOptions = {}): Promise<moderation.ReportedMessage[]> {
     return moderation.reports(this, group, options);
   }
 
   /** Like {@link fileUrls}, for the files of a report's evidence, also after a recall. Rejects with `target_unknown` if the message has no report. */
-  reportFiles(group: string, channel: string, target: Position, options?: CallOptions): Promise<files.FileUrls> {
+  reportedFileUrls(group: string, channel: string, target: Position, options?: CallOptions): Promise<files.FileUrls> {
     return files.fileUrls(this, { group, channel }, target, options, true);
   }
 

@@ -44,7 +44,7 @@ export type {
   ListOptions,
   ReportedMessage,
   ReportedVersion,
-  ReportOptions,
+  ReportListOptions,
   ReportReason,
   SanctionOptions,
 } from './moderation.ts';

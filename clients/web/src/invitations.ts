@@ -38,7 +38,7 @@ export interface Invitation {
   /** The member who created it; `undefined` for the app. */
   inviter: string | undefined;
   /** Its end, by the cluster's clock. */
-  expires: Date;
+  expiresAt: Date;
   /** The number of joins so far. */
   uses: number;
   /** The number of joins that it allows; `undefined` for no limit. */
@@ -58,7 +58,7 @@ export interface InvitationPreview {
 export const invitationOf = ({ code, inviter, expires_ms, uses, uses_max }: Wire.Invitation): Invitation => ({
   code,
   inviter: inviter || undefined,
-  expires: new Date(Number(expires_ms)),
+  expiresAt: new Date(Number(expires_ms)),
   uses,
   usesMax: uses_max || undefined,
 });

@@ -34,7 +34,7 @@ export interface ListOptions extends CallOptions {
 }
 
 /** The options of {@link Client.reports}. An older edge ignores the filters, and an older core refuses them with `not_supported`. */
-export interface ReportOptions extends ListOptions {
+export interface ReportListOptions extends ListOptions {
   /** Only the reports that have one of these reasons. */
   reasons?: readonly ReportReason[] | undefined;
   /** Only the reports of this user's messages. */
@@ -68,7 +68,7 @@ export interface Evidence {
   /** From 1 to 10, oldest first. */
   versions: ReportedVersion[];
   contentType: string;
-  /** {@link Client.reportFiles} returns their URLs. */
+  /** {@link Client.reportedFileUrls} returns their URLs. */
   attachments: Attachment[];
 }
 
@@ -119,7 +119,7 @@ function reportOf(wire: Required<Wire.ReportedMessage>): ReportedMessage {
   };
 }
 
-export async function reports(client: Client, group: string, { reasons = [], sender, limit, signal }: ReportOptions): Promise<ReportedMessage[]> {
+export async function reports(client: Client, group: string, { reasons = [], sender, limit, signal }: ReportListOptions): Promise<ReportedMessage[]> {
   const all: ReportedMessage[] = [];
   for (let cursor = ''; ;) {
     const page = await client.request('ReadReports', { group, cursor, sender, reasons: Uint8Array.from(reasons, reasonNumber) }, { signal });

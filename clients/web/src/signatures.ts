@@ -363,7 +363,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'requestI
   bans: { ...GROUP, options: optionsWith({ limit: integer(0) }) },
   report: { ...MESSAGE, reason: oneOf(REPORT_REASONS), options },
   reports: { ...GROUP, options: optionsWith({ limit: integer(0), reasons: array(oneOf(REPORT_REASONS), REASONS_MAX), sender: name }) },
-  reportFiles: { ...MESSAGE, options: readOptions },
+  reportedFileUrls: { ...MESSAGE, options: readOptions },
   closeReport: { ...MESSAGE, options },
   openDirect: USER,
   block: USER,

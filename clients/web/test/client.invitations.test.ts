@@ -52,7 +52,7 @@ test('an invitation keeps its key across retries, and its lifetime is rounded up
   }, CAPABILITIES);
   const client = connect();
   t.after(() => client.close());
-  const invitation = { code: 'secret', inviter: undefined, expires: new Date(9), uses: 0, usesMax: undefined };
+  const invitation = { code: 'secret', inviter: undefined, expiresAt: new Date(9), uses: 0, usesMax: undefined };
   assert.deepEqual(await client.createInvitation('den', { lifetimeMs: 1, usesMax: 2 }), { ...invitation, usesMax: 2 });
   assert.deepEqual(await client.createInvitation('den'), invitation);
   for (const wrong of [{ usesMax: 0 }, { maxUses: 1 }]) await assert.rejects(client.createInvitation('den', wrong as object), { code: 'invalid_field' });

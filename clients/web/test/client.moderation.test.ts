@@ -94,7 +94,7 @@ test('sanctions carry a reason, and reports their sender, evidence and files', L
     [report?.sender, report?.evidence],
     ['eve', { versions, contentType: 'ad', attachments: [{ id: 3n, name: 'a', mediaType: 'a/b', size: 2 }] }],
   );
-  assert.equal((await client.reportFiles('town', 'a', { epoch: 1, seq: 4 })).urls.get(3n), 'https://files/3');
+  assert.equal((await client.reportedFileUrls('town', 'a', { epoch: 1, seq: 4 })).urls.get(3n), 'https://files/3');
   assert.deepEqual(seen, ['one', 'two', 'three', [1, 0], 'eve', true]);
   assert.equal(warn.mock.callCount(), 0);
 });

@@ -58,9 +58,9 @@ pub struct Invitation {
     /// The member who created it; null for the app.
     inviter: Option<String>,
     /// Its creation, in Unix milliseconds.
-    created_at_ms: u64,
+    created_ms: u64,
     /// Its end, in Unix milliseconds.
-    expires_at_ms: u64,
+    expires_ms: u64,
     /// The number of joins so far.
     uses: u32,
     /// The number of joins that it allows; null for any.
@@ -72,8 +72,8 @@ impl From<InvitationInfo> for Invitation {
         Self {
             code: info.code,
             inviter: info.inviter.map(|user| user.to_string()),
-            created_at_ms: info.created_ms,
-            expires_at_ms: info.expires_ms,
+            created_ms: info.created_ms,
+            expires_ms: info.expires_ms,
             uses: info.uses,
             uses_max: Some(info.uses_max).filter(|max| *max > 0),
         }

@@ -59,12 +59,12 @@ pub struct Member {
     roles: Vec<String>,
     /// The actor and the reason of a mute that is in effect.
     #[serde(skip_serializing_if = "Option::is_none")]
-    mute: Option<MuteActor>,
+    mute: Option<MuteDetails>,
 }
 
 with_actor! {
     /// The actor and the reason of a mute.
-    struct MuteActor {}
+    struct MuteDetails {}
 }
 
 impl Member {
@@ -78,7 +78,7 @@ impl Member {
             mute: info
                 .muted_by
                 .filter(|_| info.muted_until > now_ms)
-                .map(|actor| MuteActor::default().with_actor(Some(*actor))),
+                .map(|actor| MuteDetails::default().with_actor(Some(*actor))),
             roles: info.roles.iter().map(RoleId::to_string).collect(),
         }
     }

@@ -192,7 +192,7 @@ struct ReportsAfter {
     limit: Option<u32>,
     /// Only reports with one of these reasons, separated by commas. Needs cluster version 5.
     #[cfg_attr(test, param(example = "spam"))]
-    reason: Option<String>,
+    reasons: Option<String>,
     /// Only reports of this user's messages. Needs cluster version 5.
     #[cfg_attr(test, param(value_type = Option<String>))]
     sender: Option<UserId>,
@@ -326,14 +326,14 @@ async fn report_message(
     Names(target): Names<Target>,
     OptionalJson(new): OptionalJson<NewReport>,
 ) -> Result<Json<ReportState>, ApiError> {
-    let reason = reason_named(new.reason.as_deref().unwrap_or("other"))?;
+    let reason = reason_named("reason", new.reason.as_deref().unwrap_or("other"))?;
     change_report(&api, &app, target, member(new.by), ReportChange::Add(reason)).await
 }
 
-fn reason_named(name: &str) -> Result<ReportReason, ApiError> {
+fn reason_named(field: &str, name: &str) -> Result<ReportReason, ApiError> {
     ReportReason::from_name(name).ok_or_else(|| {
         let names = Vec::from_iter(ReportReason::ALL.iter().map(|reason| reason.name()));
-        ApiError::invalid(format!("`reason`: expected one of {}", names.join(", ")))
+        ApiError::invalid(format!("`{field}`: expected one of {}", names.join(", ")))
     })
 }
 
@@ -397,9 +397,11 @@ async fn list(
             .ok_or_else(|| ApiError::invalid("`after`: expected the `next` of a page of this list"))?,
         None => QueuePosition::default(),
     };
-    let reasons = paging.reason.iter().flat_map(|names| names.split(','));
+    let reasons = paging.reasons.iter().flat_map(|names| names.split(','));
     let filter = ReportFilter {
-        reasons: reasons.map(reason_named).collect::<Result<_, _>>()?,
+        reasons: reasons
+            .map(|name| reason_named("reasons", name))
+            .collect::<Result<_, _>>()?,
         sender: paging.sender,
         message: None,
     };

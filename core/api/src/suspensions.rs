@@ -29,7 +29,7 @@ pub(crate) const ROUTES: Routes = routes![
     suspend_user,
     get_suspension,
     lift_suspension,
-    get_user_deletion
+    get_message_deletion
 ];
 
 /// The terms of a suspension. Without `seconds` and `until_ms` it is permanent.
@@ -117,7 +117,7 @@ struct SuspensionChanged {
 /// The progress of deleting a suspended user's messages.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-struct UserDeletion {
+struct MessageDeletion {
     /// Whether no deletion is waiting or running.
     done: bool,
 }
@@ -125,7 +125,7 @@ struct UserDeletion {
 /// Suspend a user from the whole app
 ///
 /// Ends the user's sessions and pushes, and refuses their tokens and writes. Memberships and devices stay. The user need not exist. It
-/// replaces an earlier suspension, and is safe to retry. `GET /v1/users/{user}/deletion` shows when the messages are deleted.
+/// replaces an earlier suspension, and is safe to retry. `GET /v1/users/{user}/message-deletion` shows when the messages are deleted.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/suspension",
@@ -245,15 +245,15 @@ async fn list_suspensions(
 /// Get the progress of deleting a suspended user's messages
 #[cfg_attr(test, utoipa::path(
     get,
-    path = "/v1/users/{user}/deletion",
+    path = "/v1/users/{user}/message-deletion",
     params(("user" = String, Path, description = "The user")),
-    responses((status = OK, description = "The progress", body = UserDeletion), NeedsVersion5, NoUser),
+    responses((status = OK, description = "The progress", body = MessageDeletion), NeedsVersion5, NoUser),
 ))]
-async fn get_user_deletion(
+async fn get_message_deletion(
     State(api): State<Api>,
     Caller { app, .. }: Caller,
     Names(user): Names<UserId>,
-) -> Result<Json<UserDeletion>, ApiError> {
+) -> Result<Json<MessageDeletion>, ApiError> {
     let number = existing_number(&api, &app, &user).await?;
     let mut calls = Vec::new();
     for shard in api.map().await?.shard_ids(Plane::Message) {
@@ -261,5 +261,5 @@ async fn get_user_deletion(
         calls.push(api.call(rpc!(SuspensionRequest::IsDeleting { shard, app, number })));
     }
     let done = !try_join_all(calls).await?.contains(&true);
-    Ok(Json(UserDeletion { done }))
+    Ok(Json(MessageDeletion { done }))
 }

@@ -36,7 +36,7 @@ fn options(context: &ShardContext) -> SealOptions {
     SealOptions {
         seal_after: Duration::from_secs(settings.storage.seal_after_seconds),
         bytes_per_second: settings.storage.seal_bytes_per_second,
-        purge_after: Duration::from_secs(settings.storage.segment_purge_seconds),
+        purge_after: Duration::from_secs(settings.storage.segment_purge_after_seconds),
         scrub_interval: Duration::from_secs(settings.storage.scrub_interval_seconds),
         ..SealOptions::default()
     }

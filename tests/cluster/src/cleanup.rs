@@ -273,7 +273,7 @@ impl Stage {
             self.call(Method::PUT, &format!("users/{USER}/suspension"), terms)
                 .await?;
             let applies_ms = now_ms() + SUSPENSION_APPLIES_MS;
-            self.await_done(&format!("users/{USER}/deletion")).await?;
+            self.await_done(&format!("users/{USER}/message-deletion")).await?;
             let refused = until(async || Ok(refused_ms.get() > applies_ms + 1_000)).await;
             refused.context("the logins are not refused").map(|()| applies_ms)
         };

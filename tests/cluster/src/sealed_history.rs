@@ -26,7 +26,7 @@ use crate::storage::{SEGMENT_BYTES, disk_bytes, evict, until_done};
 
 /// The log is so short that it does not count as history, and segments with removed text are rewritten at once.
 const SETTINGS: &str = "[shards]\nmanagement = 1\nmessage = 1\nsession = 1\n[search]\nengine = 'none'\n\
-                        [storage]\nlog_max_bytes = 1048576\nsegment_purge_seconds = 1\n";
+                        [storage]\nlog_max_bytes = 1048576\nsegment_purge_after_seconds = 1\n";
 
 /// A history of 1.4 million messages or more has this many channels. Each gets one deletion, and one message of the erased user.
 const CHANNELS_MAX: u64 = 100;

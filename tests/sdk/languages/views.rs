@@ -171,7 +171,7 @@ async fn diffs_have_one_size(ann: &throng_client::Client, phone: &Client) {
     let (group, channel) = &names();
     let (mut short, mut long) = (Screen::open(phone, 50).await, Screen::open(phone, MESSAGES).await);
     while long.scroll(false).await {}
-    long.chat.set_position(None);
+    long.chat.set_window_anchor(None);
     let mut compare = async |change: &str| {
         let sizes = (short.next().await, long.next().await);
         println!("{change}: {sizes:?} bytes");

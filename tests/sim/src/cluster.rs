@@ -226,7 +226,7 @@ impl Core {
         }
         if let Some(seconds) = self.seal_after_s {
             settings.storage.seal_after_seconds = seconds;
-            settings.storage.segment_purge_seconds = sealing::PURGE_S;
+            settings.storage.segment_purge_after_seconds = sealing::PURGE_S;
             // Damage is left for a query to find.
             if !self.is_damaged {
                 settings.storage.scrub_interval_seconds = sealing::SCRUB_S;

@@ -17,7 +17,7 @@ use crate::cluster::Core;
 use crate::history::Channel;
 use crate::rng::stream;
 
-/// The settings `storage.segment_purge_seconds` and `storage.scrub_interval_seconds` of a node that seals.
+/// The settings `storage.segment_purge_after_seconds` and `storage.scrub_interval_seconds` of a node that seals.
 pub const PURGE_S: u64 = 1;
 pub const SCRUB_S: u64 = 5;
 

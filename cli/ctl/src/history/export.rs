@@ -149,7 +149,7 @@ async fn export(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure>
     let path = path.display().to_string();
     let mut left_out = args.left_out();
     left_out.extend(export.left_out.iter().map(String::as_str));
-    let report = json!({ "file": path, "messages": messages, "files": files, "missing_files": missing, "left_out": left_out });
+    let report = json!({ "file": path, "messages": messages, "files": files, "missing_files": missing, "omitted": left_out });
     output::print(if args.json {
         report.to_string()
     } else {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use throng_client::{ChatView, UserId, ViewDiff, ViewRow};
+use throng_client::{ChatDiff, ChatItem, ChatView, UserId};
 use tokio::sync::Mutex;
 
 use super::Chat;
@@ -23,7 +23,7 @@ pub struct RowReader {
 struct State {
     view: ChatView,
     /// The last diff and its number. It is returned again if a cancelled caller has missed it.
-    last: ViewDiff,
+    last: ChatDiff,
     number: u64,
 }
 
@@ -125,7 +125,7 @@ impl RowReader {
 }
 
 impl State {
-    async fn next(&mut self, chat: &throng_client::Chat, applied: u64) -> Result<ViewDiff, Failure> {
+    async fn next(&mut self, chat: &throng_client::Chat, applied: u64) -> Result<ChatDiff, Failure> {
         if applied == self.number {
             self.last = chat.next_diff(&mut self.view).await?;
             self.number += 1;
@@ -139,8 +139,8 @@ impl State {
 }
 
 impl KeyedRow {
-    fn new(row: &ViewRow, me: Option<&UserId>) -> Self {
-        use throng_client::RowContent as Native;
+    fn new(row: &ChatItem, me: Option<&UserId>) -> Self {
+        use throng_client::ChatItemContent as Native;
         let gap = |after, before, skipped| RowContent::Gap {
             after,
             before,

@@ -23,7 +23,7 @@ use crate::{Outbox, PendingMessage};
 #[derive(Debug, Default)]
 pub struct ChatView {
     omits_pending: bool,
-    rows: Vec<Arc<ViewRow>>,
+    rows: Vec<Arc<ChatItem>>,
     /// `None` before the first diff.
     sources: Option<Sources>,
 }
@@ -38,22 +38,22 @@ struct Sources {
 /// A row of a [`ChatView`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ViewRow {
+pub struct ChatItem {
     /// Unique in the view, and constant while the row is in it. A pending message passes it on to its stored message.
-    pub key: RowKey,
+    pub key: ChatItemKey,
     /// What to display.
-    pub content: RowContent,
+    pub content: ChatItemContent,
 }
 
-/// The identity of a [`ViewRow`], for the list of a user interface. Its text is unique too.
+/// The identity of a [`ChatItem`], for the list of a user interface. Its text is unique too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct RowKey(char, u64, u64);
+pub struct ChatItemKey(char, u64, u64);
 
-/// The content of a [`ViewRow`].
+/// The content of a [`ChatItem`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "rows are shared, and most are messages")]
-pub enum RowContent {
+pub enum ChatItemContent {
     /// A stored message.
     #[non_exhaustive]
     Message {
@@ -77,21 +77,21 @@ pub enum RowContent {
 /// The difference between two states of a [`ChatView`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ViewDiff {
+pub struct ChatDiff {
     /// Ascending. Apply all of them in this order before you draw: a row that moves is removed by one and inserted by another.
-    pub splices: Vec<Splice>,
+    pub splices: Vec<ChatSplice>,
 }
 
 /// The replacement of a range of rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Splice {
+pub struct ChatSplice {
     /// The start of the range, after the earlier splices of the diff.
     pub index: usize,
     /// The length of the range.
     pub removed: usize,
     /// The rows that take its place.
-    pub inserted: Vec<Arc<ViewRow>>,
+    pub inserted: Vec<Arc<ChatItem>>,
 }
 
 impl Chat {
@@ -99,12 +99,12 @@ impl Chat {
     /// once, with all rows. Each reader has a view of its own. Cancel-safe.
     ///
     /// A pending row and its stored message are exchanged in one diff. An error is final, as for [`Self::changed`].
-    pub async fn next_diff(&self, view: &mut ChatView) -> Result<ViewDiff, RequestError> {
+    pub async fn next_diff(&self, view: &mut ChatView) -> Result<ChatDiff, RequestError> {
         let state = &self.shared.state;
         let window = self.window.subscribe();
         view.sources
             .take_if(|sources| !sources.window.same_channel(&window));
-        let mut diff = ViewDiff::default();
+        let mut diff = ChatDiff::default();
         while let Some(sources) = &mut view.sources {
             let ended = sources.versions.borrow().1.clone();
             tokio::select! {
@@ -132,7 +132,7 @@ impl Chat {
         Ok(diff)
     }
 
-    fn update(&self, view: &mut ChatView, diff: &mut ViewDiff) {
+    fn update(&self, view: &mut ChatView, diff: &mut ChatDiff) {
         let state = &self.shared.state;
         let window = *self.window.borrow();
         let user = state.user();
@@ -175,17 +175,17 @@ impl ChatView {
     }
 
     /// The rows as of the last diff.
-    pub fn rows(&self) -> &[Arc<ViewRow>] {
+    pub fn rows(&self) -> &[Arc<ChatItem>] {
         &self.rows
     }
 }
 
-impl ViewDiff {
+impl ChatDiff {
     /// The splice that ends at this index of the new rows.
-    fn splice_at(&mut self, index: usize) -> &mut Splice {
+    fn splice_at(&mut self, index: usize) -> &mut ChatSplice {
         let end = self.splices.last().map(|last| last.index + last.inserted.len());
         if end != Some(index) {
-            self.splices.push(Splice {
+            self.splices.push(ChatSplice {
                 index,
                 removed: 0,
                 inserted: Vec::new(),
@@ -196,14 +196,14 @@ impl ViewDiff {
     }
 }
 
-impl fmt::Display for RowKey {
+impl fmt::Display for ChatItemKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A fixed width, so that the size of a diff does not depend on the length of the log.
         write!(f, "{}{:016x}{:016x}", self.0, self.1, self.2)
     }
 }
 
-impl RowKey {
+impl ChatItemKey {
     fn for_message(at: Position) -> Self {
         Self('m', u64::from(at.epoch.0), at.seq.0)
     }
@@ -225,9 +225,9 @@ struct Merge<'a> {
     timeline: &'a Timeline,
     is_pin_view: bool,
     user: Option<&'a UserId>,
-    old: std::vec::IntoIter<Arc<ViewRow>>,
-    new: &'a mut Vec<Arc<ViewRow>>,
-    diff: &'a mut ViewDiff,
+    old: std::vec::IntoIter<Arc<ChatItem>>,
+    new: &'a mut Vec<Arc<ChatItem>>,
+    diff: &'a mut ChatDiff,
 }
 
 impl Merge<'_> {
@@ -240,16 +240,20 @@ impl Merge<'_> {
                 Row::NotLoaded(gap) => {
                     let old = self.seek((gap.after.0, 1));
                     let skipped = self.timeline.skipped(gap);
-                    self.replace(old, RowKey::for_gap(gap), RowContent::Gap { gap, skipped });
+                    self.replace(
+                        old,
+                        ChatItemKey::for_gap(gap),
+                        ChatItemContent::Gap { gap, skipped },
+                    );
                 }
             }
         }
         // Pending messages are added at the end, so an old row that precedes the next one has left.
         for message in pending {
-            let key = RowKey::for_pending(message.id());
+            let key = ChatItemKey::for_pending(message.id());
             self.remove_while(&|row| row.key != key);
             let old = self.old.next();
-            self.replace(old, key, RowContent::Pending(message));
+            self.replace(old, key, ChatItemContent::Pending(message));
         }
         self.remove_while(&|_| true);
     }
@@ -263,7 +267,7 @@ impl Merge<'_> {
         let old = self.seek(message_rank(self.is_pin_view, seq, pinned_ms));
         let mut key = None;
         if let Some(row) = &old
-            && let RowContent::Message {
+            && let ChatItemContent::Message {
                 message,
                 reactions: views,
             } = &row.content
@@ -281,38 +285,38 @@ impl Merge<'_> {
             let found = was_pending
                 .iter()
                 .position(|sent| is_stored_as(sent, entry, self.user))?;
-            Some(RowKey::for_pending(was_pending.swap_remove(found).id()))
+            Some(ChatItemKey::for_pending(was_pending.swap_remove(found).id()))
         });
         let annotations = annotations.cloned().unwrap_or_default();
         let message = AnnotatedEntry::new(timeline.epoch(), entry.clone(), annotations);
-        let key = key.unwrap_or(RowKey::for_message(message.position()));
-        self.replace(old, key, RowContent::Message { message, reactions });
+        let key = key.unwrap_or(ChatItemKey::for_message(message.position()));
+        self.replace(old, key, ChatItemContent::Message { message, reactions });
     }
 
     /// Removes the old rows before `rank`, and takes the one that has it.
-    fn seek(&mut self, rank: Rank) -> Option<Arc<ViewRow>> {
+    fn seek(&mut self, rank: Rank) -> Option<Arc<ChatItem>> {
         let is_pin_view = self.is_pin_view;
-        let rank_of = |row: &ViewRow| match &row.content {
-            RowContent::Message { message, .. } => {
+        let rank_of = |row: &ChatItem| match &row.content {
+            ChatItemContent::Message { message, .. } => {
                 message_rank(is_pin_view, message.entry.seq, message.annotations.pinned_ms)
             }
-            RowContent::Gap { gap, .. } => (gap.after.0, 1),
-            RowContent::Pending(_) => (u64::MAX, u64::MAX),
+            ChatItemContent::Gap { gap, .. } => (gap.after.0, 1),
+            ChatItemContent::Pending(_) => (u64::MAX, u64::MAX),
         };
         self.remove_while(&|row| rank_of(row) < rank);
         self.old.as_slice().first().filter(|row| rank_of(row) == rank)?;
         self.old.next()
     }
 
-    fn remove_while(&mut self, has_left: &dyn Fn(&ViewRow) -> bool) {
+    fn remove_while(&mut self, has_left: &dyn Fn(&ChatItem) -> bool) {
         while self.old.as_slice().first().is_some_and(|row| has_left(row)) {
             self.old.next();
             self.diff.splice_at(self.new.len()).removed += 1;
         }
     }
 
-    fn replace(&mut self, old: Option<Arc<ViewRow>>, key: RowKey, content: RowContent) {
-        let row = ViewRow { key, content };
+    fn replace(&mut self, old: Option<Arc<ChatItem>>, key: ChatItemKey, content: ChatItemContent) {
+        let row = ChatItem { key, content };
         if old.as_deref() == Some(&row) {
             return self.new.extend(old);
         }
@@ -331,9 +335,9 @@ fn message_rank(is_pin_view: bool, seq: Seq, pinned_ms: u64) -> Rank {
     }
 }
 
-fn pending_of(row: &ViewRow) -> Option<&PendingMessage> {
+fn pending_of(row: &ChatItem) -> Option<&PendingMessage> {
     match &row.content {
-        RowContent::Pending(message) => Some(message),
+        ChatItemContent::Pending(message) => Some(message),
         _ => None,
     }
 }

@@ -241,7 +241,14 @@ fn status(client: &Client, id: ClientMessageId) -> SendStatus {
 
 async fn until_uploading(client: &Client, id: ClientMessageId) {
     until(client, |outbox| {
-        outbox.get(id).unwrap().status() == SendStatus::Uploading { sent: 1, total: 6 }
+        matches!(
+            outbox.get(id).unwrap().status(),
+            SendStatus::Uploading {
+                sent: 1,
+                total: 6,
+                ..
+            }
+        )
     })
     .await;
 }

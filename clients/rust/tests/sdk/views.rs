@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use throng_client::{
-    Annotations, Chat, ChatView, OutgoingMessage, Row, RowContent, SkipReason, SubscribeOptions, ViewDiff,
-    ViewRow,
+    Annotations, Chat, ChatDiff, ChatItem, ChatItemContent, ChatView, OutgoingMessage, Row, SkipReason,
+    SubscribeOptions,
 };
 use tokio::time::timeout;
 
@@ -18,11 +18,11 @@ use super::*;
 #[derive(Default)]
 struct Reader {
     view: ChatView,
-    rows: Vec<Arc<ViewRow>>,
+    rows: Vec<Arc<ChatItem>>,
 }
 
 impl Reader {
-    fn apply(&mut self, diff: &ViewDiff) {
+    fn apply(&mut self, diff: &ChatDiff) {
         for splice in &diff.splices {
             let range = splice.index..splice.index + splice.removed;
             self.rows.splice(range, splice.inserted.iter().cloned());
@@ -32,7 +32,7 @@ impl Reader {
         assert_eq!(keys.len(), self.rows.len(), "keys are unique");
     }
 
-    async fn next(&mut self, chat: &Chat) -> ViewDiff {
+    async fn next(&mut self, chat: &Chat) -> ChatDiff {
         let diff = timeout(Duration::from_secs(60), chat.next_diff(&mut self.view)).await;
         let diff = diff.expect("a diff in time").unwrap();
         self.apply(&diff);
@@ -48,9 +48,9 @@ impl Reader {
 
     /// The seqs of the messages, with `_` for a gap and `p` for a pending message.
     fn text(&self) -> String {
-        let text = |row: &Arc<ViewRow>| match &row.content {
-            RowContent::Message { message, .. } => message.entry.seq.to_string(),
-            RowContent::Gap { .. } => "_".to_owned(),
+        let text = |row: &Arc<ChatItem>| match &row.content {
+            ChatItemContent::Message { message, .. } => message.entry.seq.to_string(),
+            ChatItemContent::Gap { .. } => "_".to_owned(),
             _ => "p".to_owned(),
         };
         self.rows.iter().map(text).collect::<Vec<_>>().join(" ")
@@ -64,7 +64,7 @@ impl Reader {
 
     /// Waits for the expected rows. Until then, each diff must leave exactly the present keys.
     async fn until_handed_over(&mut self, chat: &Chat, expected: &str) {
-        let keys = |rows: &[Arc<ViewRow>]| rows.iter().map(|row| row.key).collect::<HashSet<_>>();
+        let keys = |rows: &[Arc<ChatItem>]| rows.iter().map(|row| row.key).collect::<HashSet<_>>();
         let before = keys(&self.rows);
         while self.text() != expected {
             self.next(chat).await;
@@ -179,7 +179,7 @@ async fn a_window_keeps_the_position_and_the_newest_messages_unless_another_chat
     let mut reader = Reader::default();
     chat.set_window(8);
     reader.until(&chat, "_ 3 4 5 6 7 8 9 10").await;
-    chat.set_position(Some(Seq(5)));
+    chat.set_window_anchor(Some(Seq(5)));
     world.append(&group, &channel, 20, 10);
     reader.until(&chat, "_ 2 3 4 5 6 7 _ 29 30").await;
     assert_eq!(loaded(&unbounded), 30);
@@ -230,17 +230,17 @@ fn assert_equals_snapshot(
     let (mut rows, mut own, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
     for row in &reader.rows {
         match &row.content {
-            RowContent::Message {
+            ChatItemContent::Message {
                 message, reactions, ..
             } => {
                 own.push(message.entry.client_message_id);
                 rows.push(Some((message.clone(), reactions.clone())));
             }
-            RowContent::Gap { gap, .. } => {
+            ChatItemContent::Gap { gap, .. } => {
                 gaps.push(*gap);
                 rows.push(None);
             }
-            RowContent::Pending(message) => own.push(message.id()),
+            ChatItemContent::Pending(message) => own.push(message.id()),
             other => panic!("{other:?}"),
         }
     }
@@ -293,7 +293,7 @@ async fn the_diffs_of_fast_and_slow_readers_always_add_up_to_the_snapshot() {
                 7 => world.release(SkipReason::Busy),
                 8 => world.lose_acks.store(1, Ordering::SeqCst),
                 9 => chat.load(entry.seq, direction).await.unwrap(),
-                10 => chat.set_position(random.random_bool(0.5).then_some(entry.seq)),
+                10 => chat.set_window_anchor(random.random_bool(0.5).then_some(entry.seq)),
                 _ => {}
             }
             let _ = timeout(Duration::from_millis(random.random_range(0..50)), chat.changed()).await;

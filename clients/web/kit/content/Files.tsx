@@ -153,7 +153,7 @@ function FileCard({ file, ...display }: Props): ReactElement {
 }
 
 async function readEvidence(kit: Kit, { group, channel, position }: Source, id: bigint, signal: AbortSignal): Promise<Response['body']> {
-  const url = (await kit.client.reportFiles(group, channel, position, { signal })).urls.get(id);
+  const url = (await kit.client.reportedFileUrls(group, channel, position, { signal })).urls.get(id);
   // A response that an `img` has put into the cache lacks the CORS headers.
   const response = url ? await fetch(url, { signal, cache: 'no-store' }) : undefined;
   if (!response?.ok) throw new AppError(kit.t('This file is no longer available.'));

@@ -23,7 +23,7 @@ async function urlOf(kit: Kit, { group, channel, position, isEvidence }: Source,
   const [key, now] = [`${keyOf({ group, channel, root: position })}\n${isEvidence}`, Date.now()];
   for (const [other, { until }] of cache(kit)) if (until <= now) cache(kit).delete(other);
   const read = async (): Promise<Map<bigint, string>> => {
-    const result = await kit.client[isEvidence ? 'reportFiles' : 'fileUrls'](group, channel, position).catch(() => undefined);
+    const result = await kit.client[isEvidence ? 'reportedFileUrls' : 'fileUrls'](group, channel, position).catch(() => undefined);
     entry.until = now + TTL_FRACTION * (result?.expiresInMs ?? 0);
     return result?.urls ?? new Map();
   };

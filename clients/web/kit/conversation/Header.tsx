@@ -1,5 +1,5 @@
 // The bar above a conversation: its name and topic, and its tools.
-import type { Listed } from '@throng/client';
+import type { ListedChannel } from '@throng/client';
 import { useChannelProfile, useClient, useSupports } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, MessagesSquare, Pencil, Pin, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement, ReactNode } from 'react';
@@ -32,7 +32,7 @@ const LISTS = [
 interface Props {
   scope: Scope;
   /** `undefined` if the user is not in the channel. */
-  row: Listed | undefined;
+  row: ListedChannel | undefined;
   /** The conversation's name as plain text. */
   label: string;
   panel: PanelName | undefined;
@@ -121,7 +121,7 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
   );
 }
 
-function MutedButton({ row }: { row: Listed }): ReactNode {
+function MutedButton({ row }: { row: ListedChannel }): ReactNode {
   const kit = useKit();
   useEntry(localMutes(kit), row);
   if (isMutedByChoice(kit, row))

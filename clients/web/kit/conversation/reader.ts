@@ -1,5 +1,5 @@
 // The reader's position in one channel: where the log opens, and which messages count as read.
-import type { Channel, Listed, Position } from '@throng/client';
+import type { Channel, ListedChannel, Position } from '@throng/client';
 import { AppError } from '../errors.ts';
 import type { Kit } from '../kit.ts';
 import type { ConversationId } from '../options.ts';
@@ -43,7 +43,7 @@ export class Reader {
   read = Number.POSITIVE_INFINITY;
   private readonly channel: Channel;
   /** The row as of the last change of its log or its generation. */
-  private base: Listed | undefined;
+  private base: ListedChannel | undefined;
   /** The read position when the channel was opened or marked as unread; `undefined` until it is known. */
   private startedAt: number | undefined;
   /** Where the user was before following links. */
@@ -59,7 +59,7 @@ export class Reader {
     this.channel = kit.client.channel(conversation.group, conversation.channel);
   }
 
-  private get row(): Listed | undefined {
+  private get row(): ListedChannel | undefined {
     const { list } = this.kit.client;
     const row = list.get(this.conversation.group, this.conversation.channel);
     // A placeholder has epoch 0, and no read position.
@@ -116,7 +116,7 @@ export class Reader {
   }
 
   /** Adopts the row's read position. A log that was placed without it stays where it is. */
-  private async start(row: Listed, isPositioned: boolean): Promise<void> {
+  private async start(row: ListedChannel, isPositioned: boolean): Promise<void> {
     this.startedAt = undefined;
     // A reload may have interrupted the report.
     this.report();
@@ -238,7 +238,7 @@ export class Reader {
     this.record(row, seq);
   }
 
-  private record(row: Listed, seq: number): void {
+  private record(row: ListedChannel, seq: number): void {
     if (this.startedAt !== undefined) recordProgress(this.kit, row, this.startedAt, seq);
   }
 }

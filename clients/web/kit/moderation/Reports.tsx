@@ -1,5 +1,5 @@
 // The dialog to report a message, and the moderators' queue of a group's reports.
-import type { Client, Entry, Evidence, Position, ReportedMessage, ReportOptions, ReportReason } from '@throng/client';
+import type { Client, Entry, Evidence, Position, ReportedMessage, ReportListOptions, ReportReason } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useEffect, useReducer, useRef, useState } from 'react';
 import { Excerpt } from '../content/Excerpt.tsx';
@@ -51,7 +51,7 @@ export function openReport(kit: Kit, conversation: ConversationId, position: Pos
 }
 
 /** The oldest reports. One whose message is hidden or cannot be read has no `entry`, and can still be closed. */
-async function readQueue(client: Client, group: string, filters: ReportOptions): Promise<(ReportedMessage & { entry: Entry | undefined })[]> {
+async function readQueue(client: Client, group: string, filters: ReportListOptions): Promise<(ReportedMessage & { entry: Entry | undefined })[]> {
   const reports = await client.reports(group, { ...filters, limit: SHOWN_MAX });
   const read = async ({ channel, position }: ReportedMessage): Promise<[string, Entry[]]> => {
     const seqs = reports.filter((other) => other.channel === channel).map((other) => other.position.seq);

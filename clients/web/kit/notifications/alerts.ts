@@ -1,5 +1,5 @@
 // Desktop notifications.
-import { type ChannelList, decide, type Listed, type QuietHours, type Relevance, type UserThread } from '@throng/client';
+import { type ChannelList, decide, type ListedChannel, type QuietHours, type Relevance, type UserThread } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
@@ -13,7 +13,7 @@ import { quietHoursReader, withQuietHours } from './quiet.ts';
 
 /** A row that has new unread messages, and the number of new mentions in it. */
 interface Arrival {
-  row: Listed;
+  row: ListedChannel;
   mentions: number;
 }
 
@@ -38,7 +38,7 @@ export function useDesktopNotifications(): void {
   const kit = useKit();
   const client = useClient();
   useEffect(() => {
-    let before = new Map<string, Listed>();
+    let before = new Map<string, ListedChannel>();
     let wasCurrent = false;
     // No event reports a change of quiet hours, so they are read when needed.
     const readQuietHours = quietHoursReader(async () => (await client.notifications('global')).quietHours);
@@ -62,7 +62,7 @@ export function useDesktopNotifications(): void {
   }, [kit, client]);
 }
 
-function arrivalOf(row: Listed, old: Pick<Listed, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 }): Arrival | undefined {
+function arrivalOf(row: ListedChannel, old: Pick<ListedChannel, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 }): Arrival | undefined {
   // A new generation means that the user has marked old messages as unread.
   if (row.badge === 0 || row.generation > old.generation) return undefined;
   const mentions = Math.max(0, row.mentions - old.mentions);
@@ -82,7 +82,7 @@ async function announce(kit: Kit, { row, mentions }: Arrival, quietHours: QuietH
   shown(kit).set(keyOf(row), show(kit, title, `${kit.client.user}\n${keyOf(row)}`, row));
 }
 
-async function titleOf(kit: Kit, row: Listed): Promise<string> {
+async function titleOf(kit: Kit, row: ListedChannel): Promise<string> {
   const profile = row.peer ? await kit.client.profile(row.peer).catch(() => undefined) : undefined;
   return labelOf(row, profile?.displayName.trim() || row.peer);
 }

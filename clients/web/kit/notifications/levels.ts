@@ -1,5 +1,5 @@
 // The level of a channel as this window applies it, and the words for levels and rules.
-import type { EffectiveLevel, Level, Listed, Rule } from '@throng/client';
+import type { EffectiveLevel, Level, ListedChannel, Rule } from '@throng/client';
 import { deadlineOf } from '../format.ts';
 import type { Kit } from '../kit.ts';
 import { countsOf } from '../state/unread.ts';
@@ -27,15 +27,15 @@ const ORIGINS: Record<Rule, TextKey> = {
   uncounted: 'the sender',
 };
 
-export const levelOf = (kit: Kit, row: Listed): EffectiveLevel => localMuteOf(kit, row) ?? row;
+export const levelOf = (kit: Kit, row: ListedChannel): EffectiveLevel => localMuteOf(kit, row) ?? row;
 
-export const isMuted = (kit: Kit, row: Listed): boolean => levelOf(kit, row).level === 'none';
+export const isMuted = (kit: Kit, row: ListedChannel): boolean => levelOf(kit, row).level === 'none';
 
 /** Whether the user has muted this very channel, so that removing the setting unmutes it. */
-export const isMutedByChoice = (kit: Kit, row: Listed): boolean => isMuted(kit, row) && levelOf(kit, row).rule === 'channel_setting';
+export const isMutedByChoice = (kit: Kit, row: ListedChannel): boolean => isMuted(kit, row) && levelOf(kit, row).rule === 'channel_setting';
 
 /** Like `row.badge`, without the messages that this window has read and not reported yet. */
-export function badgeOf(kit: Kit, row: Listed): number {
+export function badgeOf(kit: Kit, row: ListedChannel): number {
   const { unread, mentions } = countsOf(kit, row);
   return { all: unread, mentions, named: Math.min(row.named, mentions), none: 0 }[levelOf(kit, row).level];
 }

@@ -5,7 +5,7 @@ import { type ReactElement, useCallback, useRef, useState } from 'react';
 import { explain, explainInvitation } from '../errors.ts';
 import { fullTimeOf } from '../format.ts';
 import { useKit } from '../kit.ts';
-import type { InvitationId } from '../options.ts';
+import type { InvitationRoute } from '../options.ts';
 import { firstChannel } from '../sidebar/GroupDialogs.tsx';
 import { Main } from '../ui/Box.tsx';
 import { Field, Loading, Select, useSubmit } from '../ui/Form.tsx';
@@ -82,7 +82,7 @@ export function InvitationsDialog({ group }: { group: string }): ReactElement {
 
 function InvitationRow({ group, invitation, onRevoke }: { group: string; invitation: Invitation; onRevoke: () => void }): ReactElement {
   const kit = useKit();
-  const { code, inviter, expires, uses, usesMax } = invitation;
+  const { code, inviter, expiresAt, uses, usesMax } = invitation;
   const url = kit.urlOf({ group, code });
   return (
     <li>
@@ -96,7 +96,7 @@ function InvitationRow({ group, invitation, onRevoke }: { group: string; invitat
       <small>
         {kit.rich('{uses} · until {time} · by {name}', {
           uses: usesMax ? kit.t('{used} of {count} uses', { used: uses, count: usesMax }) : kit.t('{count} uses', { count: uses }),
-          time: fullTimeOf(kit, expires),
+          time: fullTimeOf(kit, expiresAt),
           name: inviter ? <Name user={inviter} /> : kit.t('the app'),
         })}
       </small>
@@ -105,7 +105,7 @@ function InvitationRow({ group, invitation, onRevoke }: { group: string; invitat
 }
 
 /** Render it with a `key` for the code. */
-export function InvitationView({ invitation }: { invitation: InvitationId }): ReactElement {
+export function InvitationView({ invitation }: { invitation: InvitationRoute }): ReactElement {
   const kit = useKit();
   const client = useClient();
   const join = useCallback(async (): Promise<undefined> => {

@@ -1,5 +1,5 @@
 // Direct chats and blocks.
-import { isDirect, type Listed } from '@throng/client';
+import { isDirect, type ListedChannel } from '@throng/client';
 import { Ban } from 'lucide-react';
 import { useCallback, useEffect } from 'react';
 import { AppError, explain } from '../errors.ts';
@@ -18,7 +18,7 @@ export const ERASED_USER = '(erased user)';
 const started = perClient(() => new Map<string, string>());
 
 /** The other user of a direct chat, empty while unknown; `undefined` for any other group. */
-export function peerOf(kit: Kit, group: string, row: Listed | undefined): string | undefined {
+export function peerOf(kit: Kit, group: string, row: ListedChannel | undefined): string | undefined {
   return isDirect(group) ? (row?.peer ?? started(kit).get(group) ?? '') : undefined;
 }
 

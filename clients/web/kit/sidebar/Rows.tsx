@@ -1,6 +1,6 @@
 // The rows of the sidebar: the user's threads, a section's heading, and a channel with its last message and its badges.
 
-import type { Entry, LastMessage, Listed } from '@throng/client';
+import type { Entry, LastMessage, ListedChannel } from '@throng/client';
 import { useClient, useThreadList } from '@throng/client/react';
 import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, MessagesSquare, Plus, UserPlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
@@ -88,7 +88,7 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
   );
 }
 
-export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { row: Listed; isOpen: boolean; tabIndex: number }): ReactElement {
+export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { row: ListedChannel; isOpen: boolean; tabIndex: number }): ReactElement {
   const kit = useKit();
   useEntry(localMutes(kit), row);
   const { level } = levelOf(kit, row);
@@ -147,7 +147,7 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
 type Content = Pick<NonNullable<LastMessage['content']>, 'sender' | 'contentType' | 'text'>;
 
 /** The list has the content of short messages in its first 50 rows. That of others is fetched. */
-function useLastContent(row: Listed): Content | undefined {
+function useLastContent(row: ListedChannel): Content | undefined {
   const client = useClient();
   const { group, channel, epoch, head, last, stale } = row;
   const loaded = last && client.channel(group, channel).timeline.get(last.seq);
@@ -168,7 +168,7 @@ function useLastContent(row: Listed): Content | undefined {
   return known ?? (fetched?.seq === missingSeq ? fetched : undefined);
 }
 
-function Preview({ row }: { row: Listed }): ReactNode {
+function Preview({ row }: { row: ListedChannel }): ReactNode {
   const kit = useKit();
   const content = useLastContent(row);
   const { label } = usePerson(content?.sender ?? '');

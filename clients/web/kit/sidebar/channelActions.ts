@@ -1,5 +1,5 @@
 // The actions on a channel, for its header and its row.
-import type { Listed } from '@throng/client';
+import type { ListedChannel } from '@throng/client';
 import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff, X } from 'lucide-react';
 import type { Kit } from '../kit.ts';
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
@@ -20,7 +20,7 @@ export function leaveView(kit: Kit, group: string, channel?: string): void {
   if (typeof view === 'object' && 'channel' in view && view.group === group && (channel ?? view.channel) === view.channel) kit.navigate('home');
 }
 
-async function markLastUnread(kit: Kit, { group, channel }: Listed): Promise<void> {
+async function markLastUnread(kit: Kit, { group, channel }: ListedChannel): Promise<void> {
   let { entries } = await kit.client.history(group, channel, { limit: 100 });
   const before = entries[0]?.seq;
   if (before && !entries.some((entry) => isCounted(entry, kit.client))) {
@@ -32,17 +32,17 @@ async function markLastUnread(kit: Kit, { group, channel }: Listed): Promise<voi
 }
 
 /** A channel has one setting, so a mute replaces the user's level for it. */
-async function muteChannel(kit: Kit, { group, channel, level, rule }: Listed, forMs?: number): Promise<void> {
+async function muteChannel(kit: Kit, { group, channel, level, rule }: ListedChannel, forMs?: number): Promise<void> {
   await mute(kit, { group, channel }, forMs);
   if (rule === 'channel_setting')
     kit.showNotice(kit.t('The mute replaces your choice “{level}”. Afterwards, the default applies.', { level: kit.t(LEVEL_NAMES[level]) }));
 }
 
-export function openChannelLevel(kit: Kit, row: Listed): void {
+export function openChannelLevel(kit: Kit, row: ListedChannel): void {
   openLevelDialog(kit, { group: row.group, channel: row.channel, title: nameOf(kit, row.peer) || row.title || row.channel });
 }
 
-export function channelActions(kit: Kit, row: Listed): MenuItems {
+export function channelActions(kit: Kit, row: ListedChannel): MenuItems {
   const { group, channel, epoch, head, pinned } = row;
   const conversation = { group, channel };
   const leave = async (): Promise<void> => {

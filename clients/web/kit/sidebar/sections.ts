@@ -1,5 +1,5 @@
 // Arranges the channel list into sections: pinned channels, direct chats (newest first), and one for each group.
-import type { Listed, Profile } from '@throng/client';
+import type { ListedChannel, Profile } from '@throng/client';
 import { labelOf } from '../format.ts';
 import type { Kit } from '../kit.ts';
 import { hasWords, wordsOf } from '../search.ts';
@@ -12,10 +12,10 @@ export interface Section {
   /** `undefined` for the sections that are not a group. */
   group: string | undefined;
   isCollapsed: boolean;
-  rows: Listed[];
+  rows: ListedChannel[];
 }
 
-export type Item = Section | { kind: 'channel'; key: string; row: Listed };
+export type Item = Section | { kind: 'channel'; key: string; row: ListedChannel };
 
 /** Channels with these names lead their group. The rest are alphabetical, so that rows stay in place while messages arrive. */
 const LEADING = ['welcome', 'general'];
@@ -25,17 +25,17 @@ const LEADING_CHATS_MAX = 20;
 
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
-const rankOf = ({ channel, title }: Listed): string => (LEADING.includes(channel) ? `\0${LEADING.indexOf(channel)}` : (title || channel).toLowerCase());
+const rankOf = ({ channel, title }: ListedChannel): string => (LEADING.includes(channel) ? `\0${LEADING.indexOf(channel)}` : (title || channel).toLowerCase());
 
 /** The rows that match a filter. A direct chat is also found by the other user's display name. */
-export function findRows(rows: readonly Listed[], filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly Listed[] {
+export function findRows(rows: readonly ListedChannel[], filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly ListedChannel[] {
   const words = wordsOf(filter);
   if (words.length === 0) return rows;
   return rows.filter((row) => hasWords(`${labelOf(row, row.peer)} ${profiles?.get(row.peer)?.displayName ?? ''}`, words));
 }
 
 /** A collapsed section still shows the rows for which `stays` holds. */
-export function itemsOf(kit: Kit, rows: readonly Listed[], collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
+export function itemsOf(kit: Kit, rows: readonly ListedChannel[], collapsed: readonly string[], stays: (row: ListedChannel) => boolean): Item[] {
   const section = (key: string, title: string, group?: string): Section => ({
     kind: 'section',
     key,

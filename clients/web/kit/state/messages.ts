@@ -1,5 +1,5 @@
 // Messages of any channels, read by position and kept current.
-import type { Entry, Listed, Position } from '@throng/client';
+import type { Entry, ListedChannel, Position } from '@throng/client';
 import { useChannelList, useClient } from '@throng/client/react';
 import { useCallback, useMemo } from 'react';
 import type { ConversationId } from '../options.ts';
@@ -24,7 +24,7 @@ interface Found {
 export function useMessages(addresses: Address[] | undefined): LoadState<Found[] | undefined> {
   const client = useClient();
   const rows = useThrottled(useChannelList(), REREAD_EVERY_MS);
-  const cache = useMemo(() => addresses && new WeakMap<Listed, Found[]>(), [addresses]);
+  const cache = useMemo(() => addresses && new WeakMap<ListedChannel, Found[]>(), [addresses]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `rows` signals a change of any row
   const load = useCallback(async () => {
     if (!addresses) return undefined;

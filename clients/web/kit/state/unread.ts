@@ -1,5 +1,5 @@
 // Read positions and unread counts.
-import type { Client, Entry, Listed } from '@throng/client';
+import type { Client, Entry, ListedChannel } from '@throng/client';
 import type { Kit } from '../kit.ts';
 import type { ConversationId } from '../options.ts';
 import { ChannelTable, perClient } from './session.ts';
@@ -11,9 +11,9 @@ const PAGE_MAX = 300;
 /** The kind of a message on the wire. */
 const MESSAGE = 1;
 
-type Counts = Pick<Listed, 'unread' | 'mentions'>;
+type Counts = Pick<ListedChannel, 'unread' | 'mentions'>;
 
-interface Progress extends Pick<Listed, 'epoch' | 'generation' | 'read'> {
+interface Progress extends Pick<ListedChannel, 'epoch' | 'generation' | 'read'> {
   /** The part of a row's counts that has been read. It applies while the row's read position is `base`. */
   done: Counts;
   base: number;
@@ -24,15 +24,15 @@ export const localReads = perClient(
   (kit) => new ChannelTable<Progress>(kit, 'sessionStorage', 'read', CHANNELS_MAX, { read: 0, done: { unread: 0, mentions: 0 } }),
 );
 
-function progressOf(kit: Kit, row: Listed): Progress | undefined {
+function progressOf(kit: Kit, row: ListedChannel): Progress | undefined {
   const local = localReads(kit).get(row);
   return local?.epoch === row.epoch && local.generation === row.generation && local.read > row.read ? local : undefined;
 }
 
 /** The user's read position; 0 if there is none. */
-export const readOf = (kit: Kit, row: Listed): number => (progressOf(kit, row) ?? row).read;
+export const readOf = (kit: Kit, row: ListedChannel): number => (progressOf(kit, row) ?? row).read;
 
-export function countsOf(kit: Kit, row: Listed): Counts {
+export function countsOf(kit: Kit, row: ListedChannel): Counts {
   if (row.unread === 0 || readOf(kit, row) >= (row.last?.seq ?? row.head)) return { unread: 0, mentions: 0 };
   const local = progressOf(kit, row);
   return local?.base === row.read ? minus(row, local.done) : row;
@@ -41,7 +41,7 @@ export function countsOf(kit: Kit, row: Listed): Counts {
 const minus = (all: Counts, part: Counts): Counts => ({ unread: Math.max(0, all.unread - part.unread), mentions: Math.max(0, all.mentions - part.mentions) });
 
 /** Records that the user has read from `start` to `read`, and counts whichever side of `read` is loaded. */
-export function recordProgress(kit: Kit, row: Listed, start: number, read: number): void {
+export function recordProgress(kit: Kit, row: ListedChannel, start: number, read: number): void {
   const { messages, gaps } = kit.client.channel(row.group, row.channel);
   const count = (after: number, to: number): Counts => {
     const unread = messages.filter((entry) => entry.seq > after && entry.seq <= to && isCounted(entry, kit.client));
@@ -67,7 +67,7 @@ export async function withoutHidden<T extends Pick<Entry, 'position'>>(client: C
  * The sequence number after which the unread messages begin. Messages from before a user joined are not unread, so without a read position it is
  * found by counting back from the end. A user who has rejoined continues at the old read position.
  */
-export async function findUnreadStart(kit: Kit, row: Listed): Promise<number> {
+export async function findUnreadStart(kit: Kit, row: ListedChannel): Promise<number> {
   let { unread } = countsOf(kit, row);
   const read = Math.max(readOf(kit, row), row.oldest - 1);
   if (unread === 0) return row.head;

@@ -47,7 +47,7 @@ export function Modal({ label, className, anchor, children }: ModalProps): React
       dialog.close();
     };
   }, [kit, anchor]);
-  useLayoutEffect(() => kit.options.onCover?.(kit.closeOverlay), [kit]);
+  useLayoutEffect(() => kit.options.onOverlayOpen?.(kit.closeOverlay), [kit]);
   // The content fills the dialog, so only a press on a backdrop targets the element itself.
   const onMouseDown = (event: MouseEvent): void => {
     if (event.target !== event.currentTarget) return;

@@ -35,7 +35,7 @@ export function Panel({ title, className = '', hasAddress, tools, onClose, child
     return () => void requestAnimationFrame(() => document.activeElement === document.body && opener?.focus());
   }, [kit]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: registering again would put the panel above an open dialog
-  useLayoutEffect(() => (isPanelCovering(kit) && !hasAddress && onClose ? kit.options.onCover?.(onClose) : undefined), [kit]);
+  useLayoutEffect(() => (isPanelCovering(kit) && !hasAddress && onClose ? kit.options.onOverlayOpen?.(onClose) : undefined), [kit]);
   return (
     <aside
       ref={ref}

@@ -73,7 +73,7 @@ export function Chat({ user }: { user: string }): ReactNode {
       route={view}
       onNavigate={navigate}
       hrefOf={hrefOf}
-      onCover={closeOnBack}
+      onOverlayOpen={closeOnBack}
       strings={strings}
       locale={strings && 'zh-CN'}
       theme={currentTheme.toLowerCase() as Lowercase<Theme>}

@@ -1,6 +1,6 @@
 // The app's back end, which here is `throng up`: tokens, edge addresses, and the operations that only the Server API offers.
 import type { Addresses } from '@throng/client';
-import type { Backend, ConversationId, InvitationId } from '@throng/client/kit';
+import type { Backend, ConversationId, InvitationRoute } from '@throng/client/kit';
 import { t } from './language.ts';
 import { openedFromPush } from './state/pushOwner.ts';
 
@@ -63,7 +63,7 @@ export const webPushKey = async (): Promise<string | null> => (await call<Edges>
 export const enter = (user: string): Promise<ConversationId> => call('/enter', { user });
 
 /** The group to which a link invites, for a visitor who has no token yet; `null` if the link is not valid. */
-export const previewInvitation = ({ group, code }: InvitationId): Promise<GroupPreview | null> => call('/invitation', { group, code });
+export const previewInvitation = ({ group, code }: InvitationRoute): Promise<GroupPreview | null> => call('/invitation', { group, code });
 
 /** These routes trust the user name in a request. A real back end takes it from its own session. */
 export const backendOf = (user: string): Backend => ({

@@ -161,10 +161,10 @@ const memberOf = ({ user, roles }: Member): object => ({ user, roles });
 const profileOf = ({ displayName, avatarUrl, data }: Profile): object => ({ display_name: displayName, avatar_url: avatarUrl, data });
 const mentionsOf = ({ mentions }: Request): MentionsInput | undefined => mentions && { ...mentions, userGroups: mentions.user_groups };
 
-const invitationOf = ({ code, inviter, expires, uses, usesMax }: Invitation): object => ({
+const invitationOf = ({ code, inviter, expiresAt, uses, usesMax }: Invitation): object => ({
   code,
   inviter: inviter ?? null,
-  expires_ms: expires.getTime(),
+  expires_ms: expiresAt.getTime(),
   uses,
   uses_max: usesMax ?? null,
 });
@@ -230,7 +230,7 @@ async function transfer(r: Request): Promise<number[]> {
       const file = await client.upload(r.group, r.channel, await openAsBlob(r.path), { ...options, name: basename(r.path), mediaType: r.media_type });
       await client.send(r.group, r.channel, r.text, { attachments: [{ ...file, width: r.width }] });
     } else if (r.reported) {
-      const { urls } = await client.reportFiles(r.group, r.channel, r.target);
+      const { urls } = await client.reportedFileUrls(r.group, r.channel, r.target);
       writeFileSync(r.path, new Uint8Array(await (await fetch(urls.get(BigInt(r.file)) ?? '')).arrayBuffer()));
     } else {
       const stream = await client.download(r.group, r.channel, r.target, BigInt(r.file), options);

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::import::{ImportRecord, ImporterRequest, RECORDS_MAX};
+use throng_protocol::cluster::import::{self as wire, ImporterRequest, RECORDS_MAX};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 use throng_protocol::rpc;
@@ -32,7 +32,7 @@ pub struct RecordsQuery {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub struct ImporterRecord {
+pub struct ImportRecord {
     /// Up to 256 visible ASCII characters.
     key: String,
     /// The user that it is about, whose erasure removes it; 0 for none.
@@ -49,9 +49,9 @@ pub struct ImporterRecord {
 /// A page of import records.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub struct ImporterRecords {
+pub struct ImportRecords {
     /// Sorted by key, and then by user number.
-    records: Vec<ImporterRecord>,
+    records: Vec<ImportRecord>,
     /// The `after` of the next page; null after the last.
     next: Option<String>,
 }
@@ -60,16 +60,16 @@ pub struct ImporterRecords {
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub struct ImporterWrite {
+pub struct ImportRecordsPatch {
     /// The records.
     #[cfg_attr(test, schema(max_items = 500))]
-    records: Vec<ImporterRecord>,
+    records: Vec<ImportRecord>,
 }
 
 /// The ack of a write of import records.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub struct ImporterWritten {
+pub struct ImportRecordsResult {
     /// The number of records.
     written: usize,
 }
@@ -91,13 +91,13 @@ pub struct ImportLimits {
     get,
     path = "/v1/import/records",
     params(RecordsQuery),
-    responses((status = OK, description = "A page of up to 500 records", body = ImporterRecords), NeedsVersion5),
+    responses((status = OK, description = "A page of up to 500 records", body = ImportRecords), NeedsVersion5),
 ))]
 pub async fn list_import_records(
     State(api): State<Api>,
     Caller { app, .. }: Caller,
     Parameters(query): Parameters<RecordsQuery>,
-) -> Result<Json<ImporterRecords>, ApiError> {
+) -> Result<Json<ImportRecords>, ApiError> {
     let prefix = query.prefix.unwrap_or_default();
     check("prefix", &prefix)?;
     let after = query.after.as_deref().map(parse_cursor).transpose()?;
@@ -107,14 +107,14 @@ pub async fn list_import_records(
     let next = page
         .get(RECORDS_MAX - 1)
         .map(|last| format!("{}:{}", last.user, last.key));
-    let records = page.into_iter().map(|record| ImporterRecord {
+    let records = page.into_iter().map(|record| ImportRecord {
         key: record.key,
         user_number: record.user.0,
         user: None,
         value: record.value,
     });
     let records = records.collect();
-    Ok(Json(ImporterRecords { records, next }))
+    Ok(Json(ImportRecords { records, next }))
 }
 
 /// Write and remove records of an importer
@@ -123,14 +123,14 @@ pub async fn list_import_records(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/import/records",
-    request_body = ImporterWrite,
-    responses((status = OK, description = "The records are committed", body = ImporterWritten), NeedsVersion5),
+    request_body = ImportRecordsPatch,
+    responses((status = OK, description = "The records are committed", body = ImportRecordsResult), NeedsVersion5),
 ))]
 pub async fn write_import_records(
     State(api): State<Api>,
     Caller { app, .. }: Caller,
-    Input(ImporterWrite { records }): Input<ImporterWrite>,
-) -> Result<Json<ImporterWritten>, ApiError> {
+    Input(ImportRecordsPatch { records }): Input<ImportRecordsPatch>,
+) -> Result<Json<ImportRecordsResult>, ApiError> {
     let written = records.len();
     if written > RECORDS_MAX {
         let text = format!("a request has at most {RECORDS_MAX} records, not {written}");
@@ -142,16 +142,16 @@ pub async fn write_import_records(
     // A task outlives its caller's connection. A user who is registered without a record would count as somebody else's.
     let task = tokio::spawn(write(api, app, records)).await;
     task.map_err(|_| ApiError::new(Code::Unavailable, "the node is stopping"))??;
-    Ok(Json(ImporterWritten { written }))
+    Ok(Json(ImportRecordsResult { written }))
 }
 
-async fn write(api: Api, app: AppId, input: Vec<ImporterRecord>) -> Result<(), ApiError> {
+async fn write(api: Api, app: AppId, input: Vec<ImportRecord>) -> Result<(), ApiError> {
     let users = Vec::from_iter(input.iter().filter_map(|record| record.user.clone()));
     let mut numbers = match users.is_empty() {
         true => Vec::new().into_iter(),
         false => numbers(&api, &app, users).await?.into_iter(),
     };
-    let records = input.into_iter().map(|record| ImportRecord {
+    let records = input.into_iter().map(|record| wire::ImportRecord {
         key: record.key,
         user: (record.user.and_then(|_| numbers.next())).unwrap_or(UserNumber(record.user_number)),
         value: record.value,
@@ -178,7 +178,7 @@ pub async fn get_import_limits(
 }
 
 fn check(field: &str, text: &str) -> Result<(), ApiError> {
-    ImportRecord::check_text(text).map_err(|text| ApiError::invalid(text).with_fields(&[field]))
+    wire::ImportRecord::check_text(text).map_err(|text| ApiError::invalid(text).with_fields(&[field]))
 }
 
 fn parse_cursor(cursor: &str) -> Result<(String, UserNumber), ApiError> {

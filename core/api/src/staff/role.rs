@@ -20,7 +20,7 @@ const VIEWER: &str = "
     list_reports list_group_reports get_report get_report_context get_report_file_urls
     list_messages get_message get_file_urls
     list_users search_users get_user get_user_by_number get_profile query_profiles list_memberships list_devices
-    list_suspensions get_suspension get_user_deletion get_erasure
+    list_suspensions get_suspension get_message_deletion get_erasure
     list_groups get_group get_group_profile get_deletion list_roles
     list_members search_members get_member list_bans get_ban
     list_channels get_channel get_channel_profile get_access

@@ -44,8 +44,8 @@ async fn an_invitation_is_created_once_previewed_accepted_and_revoked() {
 
     let terms = json!({"seconds": 3_600, "uses_max": 2, "by": "ann"});
     let (_, mut created) = create_with_key(&world, &terms).await;
-    let (code, at_ms) = (&created["code"], created["created_at_ms"].as_u64().unwrap());
-    let expected = json!({"code": code, "inviter": "ann", "created_at_ms": at_ms, "expires_at_ms": at_ms + 3_600_000,
+    let (code, at_ms) = (&created["code"], created["created_ms"].as_u64().unwrap());
+    let expected = json!({"code": code, "inviter": "ann", "created_ms": at_ms, "expires_ms": at_ms + 3_600_000,
         "uses": 0, "uses_max": 2});
     assert_eq!(created, expected);
     assert_eq!(create_with_key(&world, &terms).await.1, expected);

@@ -106,14 +106,14 @@ async fn the_queues_filter_by_reason_and_sender() {
     report_new(&world, "ann", "town", "hall").await;
     let second = report_new(&world, "eve", "town", "hall").await;
     world.post(&second, Value::Null).await;
-    for (query, sender) in [("reason=other", "eve"), ("reason=other,spam&sender=ann", "ann")] {
+    for (query, sender) in [("reasons=other", "eve"), ("reasons=other,spam&sender=ann", "ann")] {
         let found = all(&world, &format!("{QUEUE}?{query}"), "reports", "after").await;
         assert_eq!(Vec::from_iter(found.iter().map(|one| &one["sender"])), [sender]);
     }
     let text = world
-        .invalid("GET", "/v1/reports?reason=spam,dull", Value::Null)
+        .invalid("GET", "/v1/reports?reasons=spam,dull", Value::Null)
         .await;
-    assert!(text.starts_with("`reason`"), "{text}");
+    assert!(text.starts_with("`reasons`"), "{text}");
     world.node.stop().await;
 }
 

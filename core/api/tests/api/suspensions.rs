@@ -38,7 +38,7 @@ async fn a_suspension_refuses_writes_and_deletes_messages_everywhere_until_it_is
     let ban = world.refused("PUT", "/v1/groups/town/bans/eve", json!({"by": "bob"}));
     assert_eq!(ban.await, (403, 203));
     world
-        .until("/v1/users/bob/deletion", |status| status["done"] == true)
+        .until("/v1/users/bob/message-deletion", |status| status["done"] == true)
         .await;
     for log in &logs {
         let messages = &world.get(&format!("{log}?after=0")).await["messages"];

@@ -57,7 +57,7 @@ const SYMPTOMS: &[(Case, &[&str], &str)] = &[
     (
         Case::CoreCut,
         &["core-1", "core-2", "cannot reach each other"],
-        "ThrongCoreNodesCut",
+        "ThrongCoreNodesPartitioned",
     ),
     (Case::Loss, &["edge-1", "packet loss"], "ThrongPacketLoss"),
     (Case::SendPeak, &["core-1", "is overloaded"], "ThrongOverloaded"),

@@ -135,7 +135,7 @@ async fn user(stage: &Stage) -> Result<()> {
     ];
     let report = stage.ctl.json(&args).await?;
     ensure!(
-        report["messages"] == 3 && report["left_out"][0].is_string(),
+        report["messages"] == 3 && report["omitted"][0].is_string(),
         "the report is {report}"
     );
     let lines = read(&dir.join("user.jsonl"))?;

@@ -11,9 +11,9 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use throng_client::{
-    CancelOutcome, ChannelId, Chat, ChatView, Client, ClientConfig, DeviceId, GroupId, HttpUploader,
-    LocalFile, OutgoingMessage, PendingMessage, RowContent, SendStatus, StartOptions, State, TokenError,
-    TransferError, Trust, Upload, Uploader, UserId, ViewRow, token_fn,
+    CancelOutcome, ChannelId, Chat, ChatItem, ChatItemContent, ChatView, Client, ClientConfig, DeviceId,
+    GroupId, HttpUploader, LocalFile, OutgoingMessage, PendingMessage, SendStatus, StartOptions, State,
+    TokenError, TransferError, Trust, Upload, Uploader, UserId, token_fn,
 };
 use throng_client_sqlite::SqliteStore;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -291,14 +291,14 @@ impl App {
         }
     }
 
-    fn line(&self, row: &ViewRow) -> Result<Line> {
+    fn line(&self, row: &ChatItem) -> Result<Line> {
         Ok(match &row.content {
-            RowContent::Message { message, .. } => Line::Stored {
+            ChatItemContent::Message { message, .. } => Line::Stored {
                 seq: message.entry.seq.0,
                 text: String::from_utf8_lossy(&message.entry.body).into_owned(),
                 files: message.annotations.attachments.len(),
             },
-            RowContent::Pending(message) => match message.status() {
+            ChatItemContent::Pending(message) => match message.status() {
                 SendStatus::Failed(error) => {
                     let age = SystemTime::UNIX_EPOCH
                         .elapsed()?

@@ -57,7 +57,7 @@ pub fn invite_and_hand_over(cast: &Cast) {
         owner.call("hand_over", &with(&group, json!({"user": guest.user})));
         let path = format!("groups/{name}/invitations");
         let of_app = cast.stage.call("POST", &path, &json!({"seconds": 3_600}));
-        let listed = json!([{"code": of_app["code"], "inviter": null, "expires_ms": of_app["expires_at_ms"], "uses_max": null}]);
+        let listed = json!([{"code": of_app["code"], "inviter": null, "expires_ms": of_app["expires_ms"], "uses_max": null}]);
         guest.expect("invitations", &group, &listed);
 
         for closed in [false, true] {

@@ -42,12 +42,12 @@ extension Client {
         try await save(id, of: fileURLs(of: message, group: group, channel: channel), to: file, progress: progress)
     }
 
-    /// Saves a file of ``reportFiles(of:group:channel:)``, like any other download.
+    /// Saves a file of ``reportedFileURLs(of:group:channel:)``, like any other download.
     public func downloadReported(
         _ id: UInt64, of message: Position, group: String, channel: String, to file: URL,
         progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
     ) async throws {
-        try await save(id, of: reportFiles(of: message, group: group, channel: channel), to: file, progress: progress)
+        try await save(id, of: reportedFileURLs(of: message, group: group, channel: channel), to: file, progress: progress)
     }
 
     private func save(
@@ -79,7 +79,7 @@ extension Client {
     }
 
     /// Returns URLs for the files that a message's open report keeps, even after a recall. Needs `delete_messages`.
-    public func reportFiles(of message: Position, group: String, channel: String) async throws -> FileURLs {
+    public func reportedFileURLs(of message: Position, group: String, channel: String) async throws -> FileURLs {
         try await readFiles(group, channel, message, reported: true)
     }
 

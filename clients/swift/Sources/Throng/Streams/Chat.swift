@@ -52,7 +52,7 @@ public final class Chat: Sendable {
     }
 
     /// Keeps the window around a visible message while the user is scrolled up; `nil` follows the newest.
-    public func setPosition(_ seq: UInt64?) { native.setPosition(seq: seq) }
+    public func setWindowAnchor(_ seq: UInt64?) { native.setWindowAnchor(seq: seq) }
 
     /// The channel's typists and viewers, at once and after each change. Cancelling the iterating task closes the view.
     public var audience: Snapshots<Audience> {

@@ -19,7 +19,7 @@ export function Reports({ path: [group, channel, message], query }: Route) {
 
 function Queue({ filters }: { filters: Route['query'] }) {
   const { reason = '', sender = '' } = filters;
-  const params = { reason, sender: useDebounced(sender.trim()) };
+  const params = { reasons: reason, sender: useDebounced(sender.trim()) };
   return (
     <Screen
       title="Reports"

@@ -64,7 +64,7 @@ function PushSwitch({ permission, request }: PermissionProps): ReactElement {
     if (isBusy) return;
     setBusy(true);
     setFailure('');
-    (isOn ? turnPushOff(client) : turnOn()).catch((error) => setFailure(controls.get()?.describe(error) ?? '')).finally(() => setBusy(false));
+    (isOn ? turnPushOff(client) : turnOn()).catch((error) => setFailure(controls.get()?.describeError(error) ?? '')).finally(() => setBusy(false));
   };
   const hint =
     owner && !isOn

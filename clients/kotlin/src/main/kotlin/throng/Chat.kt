@@ -79,7 +79,7 @@ class Chat internal constructor(
     suspend fun load(missing: Row.NotLoaded): Unit = loadOlder(missing)
 
     /** Centres the window of loaded messages on a visible one while the user has scrolled up; null follows the newest. Does not block. */
-    fun setPosition(seq: Long?): Unit = native.setPosition(seq?.unsigned("seq"))
+    fun setWindowAnchor(seq: Long?): Unit = native.setWindowAnchor(seq?.unsigned("seq"))
 
     /** Hides a message for this user, permanently and on all devices. */
     suspend fun hide(message: Position): Unit = awaitNative { native.hide(message.native("message")) }

@@ -85,9 +85,9 @@ sealed class FileMethods : ThreadMethods() {
         save(fileUrls(group, channel, message), id, file, progress)
     }
 
-    /** Like [download], for a file of [reportFiles]. */
+    /** Like [download], for a file of [reportedFileUrls]. */
     suspend fun downloadReported(group: String, channel: String, message: Position, id: Long, file: Path, progress: Progress = { _, _ -> }) {
-        save(reportFiles(group, channel, message), id, file, progress)
+        save(reportedFileUrls(group, channel, message), id, file, progress)
     }
 
     private suspend fun save(files: FileUrls, id: Long, file: Path, progress: Progress) {
@@ -120,7 +120,7 @@ sealed class FileMethods : ThreadMethods() {
     suspend fun fileUrls(group: String, channel: String, message: Position): FileUrls = readFiles(group, channel, message, false)
 
     /** Returns URLs for the files that a message's open report keeps, even after a recall. Needs the permission `delete_messages`. */
-    suspend fun reportFiles(group: String, channel: String, message: Position): FileUrls = readFiles(group, channel, message, true)
+    suspend fun reportedFileUrls(group: String, channel: String, message: Position): FileUrls = readFiles(group, channel, message, true)
 
     private suspend fun readFiles(group: String, channel: String, message: Position, reported: Boolean): FileUrls {
         val reply = request(Command.OnMessage(group, channel, message.native("message"), MessageCommand.ReadFiles(reported))) as Reply.FoundFiles
