@@ -5,7 +5,7 @@
 
   <groupId>io.github.throng-chat</groupId>
   <artifactId>throng</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <name>throng for Kotlin</name>
   <description>The SDK of throng, group chat without a member limit</description>
   <licenses>

@@ -30,7 +30,7 @@ export interface Hooks {
 /** The default deadline of a request. */
 export const REQUEST_TIMEOUT_MS = 30_000;
 
-const CLIENT = 'throng-web/0.2.0';
+const CLIENT = 'throng-web/0.3.0';
 const BACKOFF_MIN_MS = 50;
 const BACKOFF_MAX_MS = 2_000;
 /** The backoff grows further after refused tokens, which the back end will not fix at once, and in a long outage while no request waits. */

@@ -44,7 +44,7 @@ struct EventsQuery {
     since: Option<String>,
     /// Types, separated by commas, such as `message.*,member.joined`; default: all.
     types: Option<String>,
-    /// Only the events of this group, and `user.erased`.
+    /// Only the events of this group, and those without a group, such as `user.erased`.
     #[cfg_attr(test, param(value_type = Option<String>))]
     group: Option<GroupId>,
     /// Page size; default 100. A page of large messages is shorter.

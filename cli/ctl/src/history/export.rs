@@ -54,7 +54,7 @@ const LEFT_OUT_OF_USER: [&str; 5] = [
 #[derive(Debug, Clone, clap::Args)]
 pub struct ExportArgs {
     /// New or empty directory for history.jsonl, or user.jsonl, and files/
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "OUTPUT")]
     dir: PathBuf,
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]

@@ -12,14 +12,14 @@
     <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <!-- Built by `mvn -f clients/kotlin package`. Outside the checkout, give the path of your copy. -->
-    <throng.jar>${project.basedir}/../../target/throng-0.2.0.jar</throng.jar>
+    <throng.jar>${project.basedir}/../../target/throng-0.3.0.jar</throng.jar>
   </properties>
 
   <dependencies>
     <dependency>
       <groupId>io.github.throng-chat</groupId>
       <artifactId>throng</artifactId>
-      <version>0.2.0</version>
+      <version>0.3.0</version>
     </dependency>
     <!-- Reads cluster.json. -->
     <dependency>

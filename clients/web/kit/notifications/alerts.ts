@@ -62,7 +62,10 @@ export function useDesktopNotifications(): void {
   }, [kit, client]);
 }
 
-function arrivalOf(row: ListedChannel, old: Pick<ListedChannel, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 }): Arrival | undefined {
+function arrivalOf(
+  row: ListedChannel,
+  old: Pick<ListedChannel, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 },
+): Arrival | undefined {
   // A new generation means that the user has marked old messages as unread.
   if (row.badge === 0 || row.generation > old.generation) return undefined;
   const mentions = Math.max(0, row.mentions - old.mentions);

@@ -124,7 +124,7 @@ struct NewWebhook {
     url: String,
     /// Types or patterns such as `message.*`; default: all.
     types: Option<Vec<String>>,
-    /// At most 100 groups; default: all. `user.erased` has no group, and passes.
+    /// At most 100 groups; default: all. Events without a group, such as `user.erased`, pass.
     groups: Option<Vec<String>>,
     /// The secret of a new webhook: `whsec_` and the base64 of 24 to 64 bytes; default: random.
     secret: Option<String>,
