@@ -2,7 +2,7 @@
 
 use throng_protocol::code::{Class, Code};
 
-use super::Violation;
+use super::{Violation, deleted};
 use crate::cluster::REQUEST_DEADLINE;
 use crate::history::{Answer, Host, What};
 use crate::run::{Asked, Run};
@@ -36,6 +36,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 && (send.at_us..send.answered_us()).contains(&other.answered_us())
         })
     };
+    // A channel that is deleted and created again takes several consecutive commits to open, and refuses sends as retryable meanwhile.
+    let awaits_channel = |send: &Asked| deleted::may_lack(run, send.ask, (send.at_us, send.answered_us()));
     let is_disk_slow = events
         .iter()
         .any(|event| matches!(event.what, What::DiskSlow { .. }));
@@ -44,7 +46,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             && send.at_us >= recovered_us
             && send.answered_us() < run.liveness_us
             && !is_own_fault(send)
-            && !(is_disk_slow && is_queued(send, channel))
+            && !(is_disk_slow && (is_queued(send, channel) || awaits_channel(send)))
         {
             let text = format!(
                 "{} got no ack for {:?}, although a healthy quorum was connected",
@@ -66,6 +68,9 @@ fn has_failed(send: &Asked) -> bool {
 mod tests {
     use super::super::story::{D1, Story, UNAVAILABLE};
     use super::*;
+    use crate::history::Ask;
+    use crate::places::Placing;
+    use crate::world::FLEETING;
 
     #[test]
     fn a_send_may_fail_only_during_the_recovery_or_by_its_clients_fault() {
@@ -100,6 +105,27 @@ mod tests {
             }
             story.wait(1);
             story.refused(D1, second, UNAVAILABLE, true);
+            assert_eq!(story.check_with(check).is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn a_send_may_fail_on_a_slow_disk_while_its_channel_is_missing() {
+        for (is_slow, placing, holds) in [
+            (true, Placing::Delete, true),
+            (true, Placing::Create, false),
+            (false, Placing::Delete, false),
+        ] {
+            let mut story = Story::new();
+            story.event(Host::World, What::HealthyQuorum { recovery_ms: 0 });
+            if is_slow {
+                story.event(Host::World, What::DiskSlow { ms: 400 });
+            }
+            let channel = FLEETING;
+            story.governed(Ask::Place { channel, placing });
+            story.wait(1);
+            let op = story.send_in(channel, D1, 1);
+            story.refused(D1, op, UNAVAILABLE, true);
             assert_eq!(story.check_with(check).is_ok(), holds);
         }
     }
