@@ -22,7 +22,7 @@ function match(stream, pattern) {
 
 async function shoot(browser, link) {
   const page = await browser.newPage();
-  await page.setViewport({ width: 1_360, height: 720, deviceScaleFactor: 1.5 });
+  await page.setViewport({ width: 1_360, height: 780, deviceScaleFactor: 1.5 });
   await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: 'light' }]);
   await page.goto(link);
   await page.locator('form.choose input').fill('ann');

@@ -103,10 +103,12 @@ function Decisions({ report, target, queue }: Props & { report: Report }) {
 function Sender({ group, user }: { group: string; user: string }) {
   // Direct chats have neither mutes nor bans.
   const isGroup = !isDirectChat(group);
-  const suspension = useQuery('get_suspension', { user }).data;
+  const suspended = useQuery('get_suspension', { user });
   const membership = useQuery('get_member', isGroup ? { group, user } : null);
-  const ban = useQuery('get_ban', isGroup ? { group, user } : null).data;
-  const member = membership.data;
+  const banned = useQuery('get_ban', isGroup ? { group, user } : null);
+  const [suspension, member, ban] = [suspended.data, membership.data, banned.data];
+  // The buttons appear together, because a late one would move the others from under the pointer.
+  const isLoaded = (isGroup ? [suspended, membership, banned] : [suspended]).every(({ data, error }) => data || error);
   return (
     <div className="content">
       <p className="title">
@@ -123,11 +125,13 @@ function Sender({ group, user }: { group: string; user: string }) {
         )}
         <a href={href(['reports'], { sender: user })}>All open reports</a>
       </p>
-      <div className="actions">
-        {member && <MuteOrUnmute group={group} member={member} />}
-        {isGroup && (ban ? <Unban group={group} user={user} /> : <Ban group={group} user={user} />)}
-        {suspension ? <LiftSuspension user={user} /> : <Suspend user={user} />}
-      </div>
+      {isLoaded && (
+        <div className="actions">
+          {member && <MuteOrUnmute group={group} member={member} />}
+          {isGroup && (ban ? <Unban group={group} user={user} /> : <Ban group={group} user={user} />)}
+          {suspension ? <LiftSuspension user={user} /> : <Suspend user={user} />}
+        </div>
+      )}
     </div>
   );
 }
