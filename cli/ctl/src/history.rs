@@ -354,8 +354,6 @@ fn describe(report: &Value) {
              or pass --accept-loss",
         );
     } else if !is_dry && report["finished"] == false {
-        output::print(
-            "channels that an import has archived reopen after a run with --finish in which no channel stops",
-        );
+        output::print("imported channels stay archived until a run with --finish completes every channel");
     }
 }

@@ -120,7 +120,7 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
     }
     if report.unknown_join_time > 0 {
         output::note(format_args!(
-            "members without a join time are kept (the creator, and those from before cluster version 2): {}; \
+            "members without a join time, such as the creator, are kept: {}; \
              `throng ctl members export` lists them with an empty `joined_at`",
             report.unknown_join_time
         ));

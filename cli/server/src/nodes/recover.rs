@@ -250,8 +250,8 @@ async fn recover_local_node(
 
 fn next_steps(id: u64) -> String {
     format!(
-        "core-{id} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, run `throng ctl \
-         adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
+        "core-{id} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, or after \
+         --new-cluster, run `throng ctl adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
          add each with `throng ctl node add`\n  3. if the cluster had a replication factor, run `throng ctl shards balance --replicas N`: \
          until then every node holds every shard, whatever its `planes`, and the nodes of pools cannot be added\n  4. if it has \
          attachments and replaces the original, run `throng ctl files claim`: until then it deletes no files"
