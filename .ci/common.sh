@@ -68,7 +68,7 @@ at_least() {
 }
 
 # The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
-# Python for the client written from the specification, valgrind for the counted instructions, curl
+# Python for the client written from the specification, valgrind for the counted instructions, curl and jq
 # for the Server API, the languages in which docs/backend/tokens.md signs tokens, two browsers for the
 # TypeScript SDK, Java with Maven for the Kotlin library, and Swift.
 tools() {
@@ -87,6 +87,7 @@ tools() {
     command -v git >/dev/null || missing+=(git)
     command -v shellcheck >/dev/null || missing+=(shellcheck)
     command -v curl >/dev/null || missing+=(curl)
+    command -v jq >/dev/null || missing+=(jq)
     command -v php >/dev/null || missing+=(php-cli)
     command -v chromium >/dev/null || missing+=(chromium)
     command -v firefox-esr >/dev/null || missing+=(firefox-esr)

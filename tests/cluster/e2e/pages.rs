@@ -317,7 +317,16 @@ fn the_examples_of_every_other_page_run_in_their_order() {
         "docs/events.md",
         "docs/push.md",
     ];
-    let with_python = ["docs/converters.md", "docs/migrate.md"];
-    let can_run = |path: &str| !with_python.contains(&path) || throng_tools::has("python3");
+    let tools = [
+        ("docs/clients/README.md", "jq"),
+        ("docs/clients/kotlin.md", "jq"),
+        ("docs/converters.md", "python3"),
+        ("docs/migrate.md", "python3"),
+    ];
+    let can_run = |path: &str| {
+        tools
+            .iter()
+            .all(|(page, tool)| *page != path || throng_tools::has(tool))
+    };
     run_examples(|path| !tested.contains(&path) && can_run(path));
 }

@@ -1,4 +1,4 @@
-//! The `settings` lines of a history file, which `docs/export.md` specifies. Each is the body of one request to a route of an allow-list.
+//! The `settings` lines of a history file, which `docs/reference/export.md` specifies. Each is the body of one request to a route of an allow-list.
 
 use std::collections::BTreeMap;
 

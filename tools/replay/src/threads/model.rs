@@ -1,4 +1,4 @@
-//! The reference model of a user's threads in one channel, by the rules and bounds of `docs/threads.md`.
+//! The reference model of a user's threads in one channel, by the rules and bounds of `docs/reference/threads.md`.
 //!
 //! Pure, and independent of gateway and core: it rescans the acked messages and the user's acked calls.
 
