@@ -71,7 +71,12 @@ pub fn exports(binary: &Binary, cluster: &Path, channels: &[String], ledger: &Le
 
 /// The log of a channel of [`GROUP`] as `throng export` reads it from a quorum.
 pub fn export(binary: &Binary, cluster: &Path, channel: &str) -> Result<Vec<Line>> {
-    let text = Ctl::new(binary, cluster).tool(&["export", "--group", GROUP, "--channel", channel])?;
+    export_of(&Ctl::new(binary, cluster), GROUP, channel)
+}
+
+/// Like [`export`], for any group.
+pub fn export_of(ctl: &Ctl, group: &str, channel: &str) -> Result<Vec<Line>> {
+    let text = ctl.tool(&["export", "--group", group, "--channel", channel])?;
     let lines = text.lines().map(serde_json::from_str);
     lines.collect::<Result<_, _>>().context("reading an export")
 }

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
 
 use crate::ctl::{Addresses, Ctl};
+use crate::disk::Disk;
 use crate::process::{Binary, NODE_PATIENCE, Running, log_file};
 use crate::system::{AddressPlan, blocking};
 use crate::{PATIENCE, sdk};
@@ -25,6 +26,8 @@ pub const EDGES: usize = 2;
 /// Port offsets, to which a process adds its id.
 const EDGE_PORTS: usize = 20;
 const API_PORTS: usize = 40;
+const CORE_OBSERVE_PORTS: usize = 60;
+const EDGE_OBSERVE_PORTS: usize = 80;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -34,8 +37,11 @@ pub struct Deployment {
     /// Each core node's own top-level settings as TOML, which apply at its next start.
     pub roles: Vec<&'static str>,
     /// Additional TOML tables for the configuration of every core node.
-    tables: String,
-    binary: Binary,
+    pub tables: String,
+    /// The build of the processes that are started from now on.
+    pub binary: Binary,
+    /// The fault switches of core nodes, by id, which they get at their next start.
+    pub disks: BTreeMap<usize, Disk>,
     dir: PathBuf,
     addresses: AddressPlan,
     cores: BTreeMap<usize, Running>,
@@ -57,6 +63,7 @@ impl Deployment {
             roles,
             tables,
             binary: binary.clone(),
+            disks: BTreeMap::new(),
             dir: dir.to_owned(),
             addresses: AddressPlan::new(),
             cores: BTreeMap::new(),
@@ -76,9 +83,10 @@ impl Deployment {
         );
         for id in 1..=self.roles.len() {
             let (addr, api) = (self.addresses.at(id), self.addresses.at(API_PORTS + id));
+            let observe = self.addresses.at(CORE_OBSERVE_PORTS + id);
             writeln!(
                 shared,
-                "[[nodes]]\nid = {id}\naddr = '{addr}'\nserver_api = '{api}'"
+                "[[nodes]]\nid = {id}\naddr = '{addr}'\nserver_api = '{api}'\nobserve = '{observe}'"
             )?;
         }
         for &id in ids {
@@ -96,6 +104,52 @@ impl Deployment {
             self.edges.push(self.spawn_edge(id, own, "")?);
         }
         self.edges.iter_mut().try_for_each(Running::await_ready)
+    }
+
+    /// Drains a core node, and starts it again.
+    pub fn restart_core(&mut self, id: usize) -> Result<()> {
+        let mut core = self.cores.remove(&id).context("the node does not run")?;
+        core.stop_cleanly(NODE_PATIENCE).context("draining a core node")?;
+        self.start_cores(&[id])
+    }
+
+    /// Drains an edge, and starts it again without settings of its own.
+    pub fn restart_edge(&mut self, id: usize) -> Result<()> {
+        self.edges[id - 1]
+            .stop_cleanly(NODE_PATIENCE)
+            .context("draining an edge")?;
+        self.edges[id - 1] = self.spawn_edge(id, "", "")?;
+        self.edges[id - 1].await_ready()
+    }
+
+    /// Fails if a process has exited by itself.
+    pub fn ensure_running(&mut self) -> Result<()> {
+        for process in self.cores.values_mut().chain(&mut self.edges) {
+            ensure!(!process.has_exited()?, "a node has exited; see the logs");
+        }
+        Ok(())
+    }
+
+    /// The kind and the id of each running process.
+    pub fn pids(&self) -> Vec<(&'static str, u32)> {
+        let cores = self.cores.values().map(|core| ("core", core.pid()));
+        cores
+            .chain(self.edges.iter().map(|edge| ("edge", edge.pid())))
+            .collect()
+    }
+
+    /// The name and the `observe` address of each running core node, and then of each edge.
+    pub fn observed(&self) -> Vec<(String, SocketAddr)> {
+        let at = |kind, ports, id| (format!("{kind}-{id}"), self.addresses.at(ports + id));
+        let cores = self.cores.keys().map(|id| at("core", CORE_OBSERVE_PORTS, *id));
+        cores
+            .chain((1..=self.edges.len()).map(|id| at("edge", EDGE_OBSERVE_PORTS, id)))
+            .collect()
+    }
+
+    /// The cluster wire address of a core node.
+    pub fn address(&self, id: usize) -> SocketAddr {
+        self.addresses.at(id)
     }
 
     /// Drains and stops the running edges, and starts only the first, with `wss://`. Returns its address, for both UDP and TCP.
@@ -159,7 +213,9 @@ impl Deployment {
     fn spawn_edge(&self, id: usize, own: &str, entry: &str) -> Result<Running> {
         // Each edge's configuration lists no other edge, so that its clients do not move.
         let listen = self.addresses.at(EDGE_PORTS + id);
-        let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n{entry}\n");
+        let observe = self.addresses.at(EDGE_OBSERVE_PORTS + id);
+        let mut text =
+            format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\nobserve = '{observe}'\n{entry}\n");
         for id in 1..=self.roles.len() {
             writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.addresses.at(id))?;
         }
@@ -171,6 +227,9 @@ impl Deployment {
         let text = format!("id = {id}\ncluster = 'throng'\n{settings}[tls]\ndevelopment_ca = '{dir}/tls'\n");
         fs::write(&config, text).context("writing a configuration")?;
         let mut command = self.binary.node_command(kind, &config, id);
+        if let Some(disk) = self.disks.get(&id).filter(|_| kind == "core") {
+            disk.preload(&mut command);
+        }
         Running::start(
             command
                 .arg("--supervised")

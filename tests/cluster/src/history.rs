@@ -19,7 +19,8 @@ use serde_json::{Value, json};
 use throng_harness::api::Api;
 use throng_harness::cluster_file::ClusterFile;
 
-use self::lines::{Lines, Trace};
+use self::lines::Lines;
+pub use self::lines::Trace;
 use crate::ctl::{self, Ctl};
 use crate::deployment::eventually;
 use crate::process::{Binary, Running, log_file, memory_bytes, serve};

@@ -3,6 +3,7 @@
 //! The report goes to stdout, and progress to stderr. Exit codes: 0 passed, 1 a check failed, 2 usage error, 3 could not run.
 
 mod backlog;
+mod bad_day;
 mod catch_up;
 mod devices;
 mod grey;
@@ -110,6 +111,8 @@ enum Command {
     },
     /// Stall and slow down disks, and cut single paths; check failover times, goodput, `ctl status` and the alerts
     Grey(Grey),
+    /// Take one cluster of 0.2.0 through an upgrade and an hour of overlapping faults; check messages, alerts, memory and a backup; needs Linux
+    BadDay(BadDay),
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
     Operate(Operate),
     /// Upgrade from a release to this build and roll back, node by node; check compatibility with the release's clients
@@ -190,6 +193,24 @@ struct Grey {
     /// Prometheus's tool, which evaluates the alert rules
     #[arg(long, value_name = "BINARY", default_value = "promtool")]
     promtool: PathBuf,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct BadDay {
+    /// A trace as for `history`: the imported history and the live chat
+    #[arg(long, value_name = "FILE")]
+    trace: PathBuf,
+    /// Length of the day; faults keep their length, and the calm periods change
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(24..=600))]
+    minutes: u64,
+    /// The `throng` binary of 0.2.0 [default: a cached one, built on first use]
+    #[arg(long, value_name = "BINARY")]
+    old: Option<PathBuf>,
+    /// The Prometheus server, with `promtool` beside it
+    #[arg(long, value_name = "BINARY", default_value = "prometheus")]
+    prometheus: PathBuf,
     #[command(flatten)]
     common: Common,
 }
@@ -460,6 +481,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::SealedHistory(args) => runtime.block_on(args.run()),
         Command::Migration { samples, common } => runtime.block_on(migrate(samples, common)),
         Command::Grey(args) => runtime.block_on(args.run()),
+        Command::BadDay(args) => runtime.block_on(args.run()),
         Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => runtime.block_on(args.run()),
         Command::Released { commit } => print_binary(commit),
@@ -588,6 +610,25 @@ impl Grey {
         };
         let report = grey::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl BadDay {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = bad_day::Orders {
+            binary: self.common.binary()?,
+            old: match self.old {
+                Some(path) => Binary::new(path),
+                None => Released::kept_or_built("23fac94".parse().map_err(anyhow::Error::msg)?)?.binary,
+            },
+            prometheus: self.prometheus,
+            trace: self.trace,
+            length: Duration::from_mins(self.minutes),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = bad_day::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
     }
 }
 

@@ -15,13 +15,14 @@ pub const BEFORE: &str = "member-before";
 pub const AFTER: &str = "member-after";
 
 /// A trace, in the format of docs/develop/replay.md.
+#[derive(Debug)]
 pub struct Trace {
     /// Ascending by time, and never empty.
     pub messages: Vec<Traced>,
     pub channels: BTreeSet<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 pub struct Traced {
     n: u64,
     t: u64,
@@ -93,6 +94,28 @@ impl Trace {
                 }))?;
             }
             earlier.insert(*n, ch.as_str());
+        }
+        Ok(file.flush()?)
+    }
+
+    /// Writes `count` messages from index `first` on as a trace for `throng replay`, and starts over at the end. Its users are not
+    /// those of [`Self::write`], except for the group's creator: the replay makes the first name its owner.
+    pub fn write_replay(&self, path: &Path, first: usize, count: u64) -> Result<()> {
+        let mut file = BufWriter::new(File::create(path)?);
+        let mut renumbered = BTreeMap::new();
+        for (n, message) in (0..count).zip(self.messages.iter().cycle().skip(first)) {
+            let user = if n == 0 {
+                "host".to_owned()
+            } else {
+                format!("live-{}", message.u)
+            };
+            let quoted = message.q.and_then(|q| renumbered.get(&q));
+            writeln!(
+                file,
+                "{}",
+                json!({"n": n, "ch": message.ch, "u": user, "len": message.len, "q": quoted})
+            )?;
+            renumbered.insert(message.n, n);
         }
         Ok(file.flush()?)
     }

@@ -1,0 +1,260 @@
+//! An app whose group has the trace as imported history, and a replay of it as live chat. The group is raided, and an author is erased.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use hyper::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use throng_client::{ChannelId, Class, Client, GroupId};
+use throng_cluster::history::Trace;
+use throng_harness::api::Api;
+use throng_harness::cluster_file::ClusterFile;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::{Orders, Report};
+use crate::audit::{self, Line};
+use crate::ctl::Ctl;
+use crate::deployment::eventually;
+use crate::process::{Binary, Running, log_file};
+use crate::storage::until_done;
+use crate::{PATIENCE, sdk};
+
+const GROUP: &str = "community";
+/// Messages per second. Two apps play a year of a large community in an hour.
+const RATE: u64 = 20;
+
+/// The raided channel. It is not in the trace, but the raiders' bans are fences in every channel of the group.
+const LOBBY: &str = "raided";
+/// As many as one bulk removal takes. Each sends a message per [`SPAM_PACE`].
+const RAIDERS: usize = 500;
+const SPAM_PACE: Duration = Duration::from_secs(2);
+
+const ERASED_NAME: &str = "(erased user)";
+
+pub(super) struct Community {
+    pub ctl: Ctl,
+    /// The log of each channel after the import.
+    history: BTreeMap<String, Vec<Line>>,
+    /// The user who wrote most of the history.
+    author: String,
+    replay: Option<Running>,
+}
+
+/// A line of a replay's `sends.jsonl`.
+#[derive(Debug, Deserialize)]
+struct Ack {
+    client_id: u64,
+    sender: String,
+    ch: String,
+    seq: u64,
+    t_us: u64,
+}
+
+impl Community {
+    pub async fn import(ctl: Ctl, trace: &Trace) -> Result<Self> {
+        let file = ctl.cluster.join("history.jsonl");
+        trace.write(&file, GROUP, usize::MAX, 1)?;
+        let import = ["history", "import", &file.to_string_lossy(), "--finish"];
+        ctl.run(&import).await?;
+        let mut history = BTreeMap::new();
+        for channel in &trace.channels {
+            history.insert(channel.clone(), audit::export_of(&ctl, GROUP, channel)?);
+        }
+        let mut written = BTreeMap::<&str, usize>::new();
+        for message in &trace.messages {
+            *written.entry(&message.u).or_default() += 1;
+        }
+        let (author, _) = written
+            .into_iter()
+            .max_by_key(|(_, count)| *count)
+            .context("no author")?;
+        Ok(Self {
+            ctl,
+            history,
+            author: author.to_owned(),
+            replay: None,
+        })
+    }
+
+    pub fn imported(&self) -> usize {
+        self.history.values().map(Vec::len).sum()
+    }
+
+    /// Plays the trace from its start or from its middle, with the SDK of `client`.
+    pub fn start_replay(
+        &mut self,
+        client: &Binary,
+        trace: &Trace,
+        half: usize,
+        orders: &Orders,
+    ) -> Result<()> {
+        let (dir, count) = (&self.ctl.cluster, RATE * orders.length.as_secs());
+        let file = dir.join("trace.jsonl");
+        trace.write_replay(&file, half * trace.messages.len() / 2, count)?;
+        let mut command = Ctl::new(client, dir).command(&["replay", "--json", "--group", GROUP]);
+        command.args(["--rate", &RATE.to_string(), "--seed", &orders.seed.to_string()]);
+        command.arg("--record");
+        command.arg(dir.join("record")).arg(file);
+        self.replay = Some(Running::start(
+            command.stderr(log_file(&dir.join("replay.log"))?),
+        )?);
+        Ok(())
+    }
+
+    pub fn ensure_live(&mut self) -> Result<()> {
+        let replay = self.replay.as_mut().context("no replay")?;
+        if !replay.has_exited()? {
+            return Ok(());
+        }
+        let ((status, output), dir) = (replay.rest(PATIENCE)?, self.ctl.cluster.display());
+        Err(anyhow!(
+            "the replay in {dir} has ended early with {status}: {output}"
+        ))
+    }
+
+    /// The replay audits every delivery and unread count.
+    pub fn finish_replay(&mut self, patience: Duration, report: &mut Report) -> Result<()> {
+        let (status, output) = self.replay.take().context("no replay")?.rest(patience)?;
+        let app = ClusterFile::read(&self.ctl.cluster)?.app_id;
+        let replayed = serde_json::from_str(&output).unwrap_or(Value::String(output));
+        report.note(&format!("{app}_clients"), replayed);
+        if !status.success() {
+            report.check(Err(anyhow!(
+                "the replay of the {app} clients has ended with {status}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Lets the raiders send for a while, bans them, and waits until their messages are deleted.
+    pub async fn raid(&self, unnoticed: Duration) -> Result<Value> {
+        let api = self.api()?;
+        let channel = format!("{GROUP}/channels/{LOBBY}");
+        api.call(Method::PUT, &channel, Value::Null).await?;
+        let welcome = json!({"sender": "host", "text": "welcome"});
+        api.call(Method::POST, &format!("{channel}/messages"), welcome)
+            .await?;
+        let names = Vec::from_iter((0..RAIDERS).map(|number| format!("raider-{number}")));
+        let mut raiders = JoinSet::new();
+        let arrive = async {
+            let connect = async |(edge, name)| {
+                let issued = api
+                    .request(Method::POST, &format!("users/{name}/token"), json!({}))
+                    .await?;
+                let issued: Value = serde_json::from_str(&issued)?;
+                let token = issued["token"].as_str().context("no token")?;
+                let client = sdk::connect_with(&self.ctl.cluster, token.to_owned(), edge).await?;
+                client.join(&GroupId::new(GROUP)?).await?;
+                anyhow::Ok(client)
+            };
+            let mut clients = stream::iter(names.iter().enumerate()).map(connect).buffered(16);
+            while let Some(client) = clients.try_next().await? {
+                raiders.spawn(spam(client));
+            }
+            anyhow::Ok(())
+        };
+        tokio::join!(arrive, sleep(unnoticed)).0?;
+        let (began, path) = (Instant::now(), format!("{GROUP}/removals"));
+        let ban = json!({"users": names, "ban": {"delete_messages_seconds": 3_600}});
+        eventually(async || api.call(Method::POST, &path, ban.clone()).await).await?;
+        let sent = timeout(PATIENCE, raiders.join_all()).await;
+        let sent: u64 = sent
+            .context("banned raiders can still send")?
+            .into_iter()
+            .sum::<Result<_>>()?;
+        until_done(&api, &format!("groups/{GROUP}/deletion")).await?;
+        Ok(json!({"spam": sent, "cleaned_s": began.elapsed().as_secs()}))
+    }
+
+    /// Erases the author with their messages, and returns the seconds that it took.
+    pub async fn erase(&self) -> Result<u64> {
+        let (api, began, author) = (self.api()?, Instant::now(), &self.author);
+        let user = String::from_iter(author.bytes().map(|byte| format!("%{byte:02X}")));
+        api.request(
+            Method::DELETE,
+            &format!("users/{user}?messages=true"),
+            Value::Null,
+        )
+        .await?;
+        until_done(&api, &format!("users/{user}/erasure")).await?;
+        Ok(began.elapsed().as_secs())
+    }
+
+    /// Checks the stored history and the replay's acks. In a backup that began at `backed_up`, later acks and the erasure may be missing.
+    pub fn audit_logs(&self, backed_up: Option<SystemTime>) -> Result<()> {
+        let until_us = backed_up
+            .map_or(Ok(Duration::MAX), |time| time.duration_since(UNIX_EPOCH))?
+            .as_micros();
+        let sends = fs::read(self.ctl.cluster.join("record/sends.jsonl"))?;
+        let acks = serde_json::Deserializer::from_slice(&sends).into_iter::<Ack>();
+        let mut acks = acks.collect::<Result<Vec<_>, _>>()?;
+        acks.retain(|ack| u128::from(ack.t_us) < until_us);
+        ensure!(!acks.is_empty(), "the replay has recorded no ack");
+        for (channel, history) in &self.history {
+            let log = audit::export_of(&self.ctl, GROUP, channel)?;
+            let messages = log.iter().filter(|line| line.kind == "message");
+            let stored = BTreeMap::from_iter(messages.map(|line| (line.seq, line)));
+            for imported in history.iter().filter(|line| line.kind == "message") {
+                let found = stored.get(&imported.seq).copied();
+                let is_erased =
+                    |line: &Line| line.hash.is_none() && line.sender.as_deref() == Some(ERASED_NAME);
+                let is_right = match imported.sender.as_ref() == Some(&self.author) {
+                    true => found.is_some_and(|line| backed_up.is_some() || is_erased(line)),
+                    false => found == Some(imported),
+                };
+                ensure!(is_right, "{channel}: the imported {imported:?} is now {found:?}");
+            }
+            for ack in acks.iter().filter(|ack| ack.ch == *channel) {
+                let found = stored.get(&ack.seq);
+                let key = found.map(|line| (line.sender.as_ref(), line.client_id));
+                ensure!(
+                    key == Some((Some(&ack.sender), Some(ack.client_id))),
+                    "{ack:?} is stored as {found:?}"
+                );
+            }
+            let mut keys = BTreeSet::new();
+            for line in stored.values().skip(history.len()) {
+                ensure!(
+                    keys.insert((&line.sender, line.client_id)),
+                    "{channel}: {line:?} is stored twice"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Only the message from before the raid is left.
+    pub fn audit_raid(&self) -> Result<()> {
+        let log = audit::export_of(&self.ctl, GROUP, LOBBY)?;
+        let left = log
+            .iter()
+            .filter(|line| line.kind == "message" && line.hash.is_some());
+        let left = Vec::from_iter(left.map(|line| line.seq).take(10));
+        ensure!(left == [1], "the raided channel has the messages {left:?}");
+        Ok(())
+    }
+
+    fn api(&self) -> Result<Api> {
+        Api::of(&ClusterFile::read(&self.ctl.cluster)?)
+    }
+}
+
+/// Sends until the ban, and returns the number of acks.
+async fn spam(client: Client) -> Result<u64> {
+    let (group, channel, mut acked) = (GroupId::new(GROUP)?, ChannelId::new(LOBBY)?, 0);
+    loop {
+        match client.send(&group, &channel, "buy now").await {
+            Ok(_) => acked += 1,
+            Err(error) if error.class == Class::Retryable => {}
+            Err(_) => break,
+        }
+        sleep(SPAM_PACE).await;
+    }
+    client.close().await;
+    Ok(acked)
+}
