@@ -33,8 +33,6 @@ generate:
     npm --prefix clients/web run build
     THRONG_WRITE_BINDINGS=1 tests/all --test languages bindings
 
-# Build the API references of the Rust crates and the web SDK
+# Build the manual and the API references as a site, in target/site
 docs:
-    RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps
-    npm --prefix clients/web ci
-    npm --prefix clients/web run docs
+    tools/site/build
