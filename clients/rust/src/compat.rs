@@ -9,6 +9,7 @@ use throng_protocol::message::{Entry, Operation};
 use tokio::sync::watch;
 
 pub(crate) mod root {
+    #[doc(hidden)]
     pub use crate::{
         ChangeAck as Changed, DisplayInfo as Heading, DisplayInfoUpdate as HeadingUpdate, Gap as NotLoaded,
         LoadedRange as Held, LoadedRanges as Stretches, MentionFlags as How, MentionResults as Mentioned,

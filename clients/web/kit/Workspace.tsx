@@ -17,7 +17,7 @@ import { useStore } from './state/store.ts';
 import { Threads } from './Threads.tsx';
 import { Box, type BoxProps, Main } from './ui/Box.tsx';
 
-type ChannelProps = { group: string; channel: string };
+export type ChannelProps = { group: string; channel: string };
 
 /** The whole chat: the channel list beside the open view. Up to 700 pixels of width it shows one of them at a time. */
 export function Workspace(props: BoxProps): ReactElement {
