@@ -319,6 +319,7 @@ groups:
           summary: "{{ $labels.instance }} is overloaded: its {{ $labels.queue }} queue{{ with $labels.target }} for {{ . }}{{ end }} refused {{ $value }} requests{{ with $labels.app }} of the app {{ . }}{{ end }} in 10 s"
           description: "Run throng ctl status: it names the remedy for this queue. Find the source with throng ctl limits top. A restart only adds load."
       # A failed attempt counts as a slow one. Edges up to 0.2.0 do not export their failures.
+      # The short window ends the alert with its cause: the attempts of a peak dominate the long one for five more minutes.
       - alert: ThrongAcksSlow
         expr: |-
           1 - sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[5m]))
@@ -326,6 +327,11 @@ groups:
               rate(throng_gateway_ack_seconds_count[5m]) + rate(throng_gateway_failed_sends_total[5m])
               or rate(throng_gateway_ack_seconds_count[5m])
             ) > 0.01
+          unless sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[1m]))
+            / sum by (job) (
+              rate(throng_gateway_ack_seconds_count[1m]) + rate(throng_gateway_failed_sends_total[1m])
+              or rate(throng_gateway_ack_seconds_count[1m])
+            ) > 0.995
         for: 10m
         labels:
           severity: warning

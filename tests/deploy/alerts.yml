@@ -33,6 +33,15 @@ tests:
       - expr: sum by (job) (ALERTS{alertname="ThrongAcksSlow",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{job="failing"}', value: 1}, {labels: '{job="older"}', value: 1}]
+  - name: slow acks raise no alert after a peak has ended
+    interval: 15s
+    input_series:
+      - {series: 'throng_gateway_ack_seconds_bucket{job="peak",le="1.0"}', values: 0+5000x28 140100+100x40}
+      - {series: 'throng_gateway_ack_seconds_count{job="peak"}', values: 0+10000x28 280100+100x40}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertname="ThrongAcksSlow",alertstate="firing"}[17m])
+        eval_time: 17m
+        exp_samples: []
   - name: a node that is down is no cut, and the elections of one failover or a burst of loss raise no alert
     interval: 15s
     input_series:
