@@ -41,7 +41,8 @@ fn print_diagnoses(file: &ClusterFile) -> BoxFuture<'_, std::convert::Infallible
             let view = probe::query_all(file, &admin).await;
             let verdict = view.verdict();
             let reason = verdict.problems.join("; ");
-            let is_available = verdict.serves == Some(true) && view.has_core_responded();
+            // Edges without an `observe` address are not checked, which is no reason to wait.
+            let is_available = verdict.serves != Some(false) && view.has_core_responded();
             if !is_available && reason != printed {
                 output::note(format_args!("waiting: {reason}"));
                 printed = reason;
