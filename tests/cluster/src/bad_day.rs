@@ -249,9 +249,9 @@ impl Day<'_> {
         let (lost, ctl) = (SystemTime::now(), self.ctl());
         self.cluster.kill(&[LOST_NODE]);
         fs::remove_dir_all(self.cluster.data(LOST_NODE))?;
-        sleep(FAULT).await;
         self.cluster.roles.push("");
-        self.cluster.start_cores(&[NEW_NODE])?;
+        self.cluster.spawn_cores(&[NEW_NODE])?;
+        sleep(FAULT).await;
         let (node, with) = (LOST_NODE.to_string(), NEW_NODE.to_string());
         let address = self.cluster.address(NEW_NODE).to_string();
         let args = ["node", "replace", &node, "--with", &with, "--address", &address];

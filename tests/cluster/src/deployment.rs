@@ -75,6 +75,12 @@ impl Deployment {
 
     /// Starts those of the core nodes that are down, and waits until they are ready.
     pub fn start_cores(&mut self, ids: &[usize]) -> Result<()> {
+        self.spawn_cores(ids)?;
+        self.cores.values_mut().try_for_each(Running::await_ready)
+    }
+
+    /// Like [`Self::start_cores`], without waiting: a new node becomes ready only when it is added.
+    pub fn spawn_cores(&mut self, ids: &[usize]) -> Result<()> {
         let count = SHARDS_PER_PLANE;
         let mut shared = format!(
             "data = '{}/core-{{id}}'\n[shards]\nmanagement = {count}\nmessage = {count}\nsession = {count}\n{}",
@@ -95,7 +101,7 @@ impl Deployment {
                 self.cores.insert(id, core);
             }
         }
-        self.cores.values_mut().try_for_each(Running::await_ready)
+        Ok(())
     }
 
     /// Starts the edges, each with its own top-level settings.
