@@ -5,6 +5,6 @@
 export { ChatProvider } from './ChatProvider.tsx';
 export { type ChatControls, type Unread, useChatControls, useUnread } from './hooks.ts';
 export type { Action, Backend, ChatProviderProps, ConversationId, InvitationRoute, Navigation, OpenGroup, RendererProps, Route } from './options.ts';
-export type { Strings, TextKey } from './strings.ts';
+export type { Strings } from './strings.ts';
 export type { BoxProps } from './ui/Box.tsx';
 export { ChannelList, type ChannelProps, Conversation, Thread, Workspace } from './Workspace.tsx';
