@@ -3,12 +3,16 @@
 //! mimalloc hands out every free block of a 64 KiB page before it reuses one. After a burst has filled its pages, a node therefore
 //! cycles through more memory than a core's cache holds, and the first write to a new block is the hottest instruction of the write path.
 //! This cache reuses the most recently freed block instead.
+//!
+//! A cached block keeps its whole page resident, and the blocks that a burst leaves behind are spread over thousands of pages. So
+//! [`expire`] makes each thread empty its cache.
 
 #![expect(unsafe_code, reason = "an allocator is unsafe by its interface")]
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mimalloc::MiMalloc;
 
@@ -24,6 +28,9 @@ const CLASS_BLOCKS_MAX: usize = 128;
 /// The most bytes of one size that a thread keeps, which bounds its cache to 2 MiB.
 const CLASS_BYTES_MAX: usize = 32 * 1024;
 
+/// The number of calls of [`expire`].
+static EPOCH: AtomicUsize = AtomicUsize::new(0);
+
 /// mimalloc with the cache.
 #[derive(Debug)]
 pub struct Allocator;
@@ -34,12 +41,24 @@ struct Stack {
     blocks: Cell<usize>,
 }
 
-struct Cache([Stack; CLASSES]);
+struct Cache {
+    stacks: [Stack; CLASSES],
+    /// The [`EPOCH`] in which it was last emptied.
+    epoch: Cell<usize>,
+}
 
 thread_local! {
     static CACHE: Cache = const {
-        Cache([const { Stack { top: Cell::new(ptr::null_mut()), blocks: Cell::new(0) } }; CLASSES])
+        Cache {
+            stacks: [const { Stack { top: Cell::new(ptr::null_mut()), blocks: Cell::new(0) } }; CLASSES],
+            epoch: Cell::new(0),
+        }
     };
+}
+
+/// Makes each thread return its cached blocks and its empty pages, at its next allocation that misses the cache.
+pub(crate) fn expire() {
+    EPOCH.fetch_add(1, Ordering::Relaxed);
 }
 
 /// The class of a small layout. All blocks of a class come from mimalloc with [`layout_of`] that class, so they are interchangeable.
@@ -58,7 +77,7 @@ fn layout_of(class: usize) -> Layout {
 impl Cache {
     #[inline]
     fn pop(&self, class: usize) -> Option<*mut u8> {
-        let stack = &self.0[class];
+        let stack = &self.stacks[class];
         let block = stack.top.get();
         stack.blocks.set(stack.blocks.get().checked_sub(1)?);
         // SAFETY: the stack was not empty, so it owns `block`, in which `push` has stored a pointer.
@@ -73,7 +92,7 @@ impl Cache {
     /// The block must be of this class, and no longer in use.
     #[inline]
     unsafe fn push(&self, class: usize, block: *mut u8) -> bool {
-        let stack = &self.0[class];
+        let stack = &self.stacks[class];
         let blocks = stack.blocks.get() + 1;
         let has_capacity = blocks <= CLASS_BLOCKS_MAX && blocks * layout_of(class).size() <= CLASS_BYTES_MAX;
         if has_capacity {
@@ -83,16 +102,30 @@ impl Cache {
         }
         has_capacity
     }
-}
 
-impl Drop for Cache {
-    fn drop(&mut self) {
+    #[inline]
+    fn clear_if_expired(&self) {
+        let epoch = EPOCH.load(Ordering::Relaxed);
+        if self.epoch.replace(epoch) != epoch {
+            self.clear();
+            mimalloc::collect(false);
+        }
+    }
+
+    #[cold]
+    fn clear(&self) {
         for class in 0..CLASSES {
             while let Some(block) = self.pop(class) {
                 // SAFETY: the block is unused, and came from mimalloc with this layout.
                 unsafe { MiMalloc.dealloc(block, layout_of(class)) };
             }
         }
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        self.clear();
     }
 }
 
@@ -103,8 +136,11 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let class = class_of(layout);
         let cached = class.and_then(|class| CACHE.try_with(|cache| cache.pop(class)).ok()?);
-        // SAFETY: neither layout is empty.
-        cached.unwrap_or_else(|| unsafe { MiMalloc.alloc(class.map_or(layout, layout_of)) })
+        cached.unwrap_or_else(|| {
+            let _ = CACHE.try_with(Cache::clear_if_expired);
+            // SAFETY: neither layout is empty.
+            unsafe { MiMalloc.alloc(class.map_or(layout, layout_of)) }
+        })
     }
 
     #[inline]
@@ -154,15 +190,19 @@ mod tests {
     static ALLOCATOR: Allocator = Allocator;
 
     #[test]
-    fn the_last_freed_block_is_reused_first_and_the_cache_is_bounded() {
+    fn the_last_freed_block_is_reused_first_and_the_cache_is_bounded_and_expires() {
         for (size, max) in [(1, CLASS_BLOCKS_MAX), (CLASSES * STEP, 32)] {
             let mut blocks: Vec<Vec<u8>> = (0..2 * max).map(|_| vec![1; size]).collect();
             let last_cached = blocks[max - 1].as_ptr();
             blocks.clear();
             let class = class_of(Layout::array::<u8>(size).unwrap()).unwrap();
-            assert_eq!(CACHE.with(|cache| cache.0[class].blocks.get()), max);
+            assert_eq!(CACHE.with(|cache| cache.stacks[class].blocks.get()), max);
             let reused = std::hint::black_box(vec![1_u8; size]);
             assert_eq!(reused.as_ptr(), last_cached);
+
+            expire();
+            drop(std::hint::black_box(vec![1_u8; CLASSES * STEP + 1]));
+            assert_eq!(CACHE.with(|cache| cache.stacks[class].blocks.get()), 0);
         }
     }
 

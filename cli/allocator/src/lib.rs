@@ -35,6 +35,7 @@ pub fn tune() {
         let _ = rustix::thread::disable_transparent_huge_pages(true);
         loop {
             thread::sleep(PURGE_INTERVAL);
+            cache::expire();
             mimalloc::collect(true);
         }
     });
