@@ -24,7 +24,7 @@ use throng_protocol::model::ClusterVersion;
 use super::pages::residency::PageMap;
 use super::reads::HeedReads;
 use super::retention::{RETAINING_FORMAT, Retention};
-use super::segment_files::SegmentFiles;
+use super::segment_files::{EXPIRY_INTERVAL, SegmentFiles};
 use super::sizes::SizeTracker;
 use super::{Db, Tables, WAL_FORMAT, disk_full, failure, packing, wal_position};
 use crate::store::dir::StoreDir;
@@ -603,6 +603,7 @@ impl Disk {
                 // Wakes the callers that would otherwise wait for this checkpoint for ever.
                 self.fail(failure);
             }
+            self.segments.expire(Instant::now());
         }
         let (deferred, failure) = {
             let mut progress = self.progress.lock();
@@ -624,7 +625,9 @@ impl Disk {
                 if progress.closing {
                     return false;
                 }
-                self.changed.wait(&mut progress);
+                if self.changed.wait_for(&mut progress, EXPIRY_INTERVAL).timed_out() {
+                    MutexGuard::unlocked(&mut progress, || self.segments.expire(Instant::now()));
+                }
                 continue;
             };
             let due = since + CHECKPOINT_INTERVAL;

@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -19,6 +20,9 @@ use crate::store::segments::{BlockCache, Location, Pins, SEGMENTS_DIR, SegmentId
 /// The files that stay open for reads. It is well below the usual limit of 1,024 per process.
 const OPEN_FILES_MAX: usize = 128;
 
+/// How often the open files are closed and unused blocks are dropped, so that a scan of the history does not hold both for good.
+pub(super) const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
+
 #[derive(Debug)]
 pub(crate) struct SegmentFiles {
     store: PathBuf,
@@ -27,6 +31,7 @@ pub(crate) struct SegmentFiles {
     open: Mutex<HashMap<SegmentId, Arc<File>>>,
     pins: Pins,
     cache: BlockCache,
+    expired_at: Mutex<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -68,12 +73,23 @@ impl SegmentFiles {
             open: Mutex::default(),
             pins: Pins::default(),
             cache: BlockCache::default(),
+            expired_at: Mutex::new(Instant::now()),
         })
     }
 
     /// The size of each shard's segments.
     pub fn shard_bytes(&self) -> BTreeMap<ShardId, u64> {
         self.catalog.lock().shard_bytes.clone()
+    }
+
+    /// Releases files and blocks, at most once per [`EXPIRY_INTERVAL`].
+    pub fn expire(&self, now: Instant) {
+        let mut expired_at = self.expired_at.lock();
+        if now >= *expired_at + EXPIRY_INTERVAL {
+            *expired_at = now;
+            let _closed = std::mem::take(&mut *self.open.lock());
+            self.cache.expire();
+        }
     }
 
     fn path(&self, id: SegmentId) -> PathBuf {
@@ -214,5 +230,35 @@ impl Segments for SegmentFiles {
 
     fn pins(&self) -> &Pins {
         &self.pins
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::block::BlockBuilder;
+
+    #[test]
+    fn files_and_unused_blocks_expire() {
+        let dir = tempfile::tempdir().unwrap();
+        let (files, shard) = (SegmentFiles::open(dir.path()).unwrap(), ShardId(101));
+        let number = files.create(shard, b"frames").unwrap();
+        files.file(SegmentId { shard, number }).unwrap();
+        let [used, unused] = [b"a", b"b"].map(|key| {
+            let mut builder = BlockBuilder::new(1);
+            let block = builder.push(key, b"value").unwrap();
+            let id = block.summary().id;
+            files.cache.insert(id, Arc::new(block));
+            id
+        });
+
+        let began = *files.expired_at.lock();
+        files.expire(began + EXPIRY_INTERVAL / 2);
+        assert_eq!(files.open.lock().len(), 1);
+        for intervals in 1..=2 {
+            files.expire(began + EXPIRY_INTERVAL * intervals);
+            assert!(files.cache.get(used).is_some());
+        }
+        assert!(files.cache.get(unused).is_none() && files.open.lock().is_empty());
     }
 }

@@ -209,6 +209,14 @@ struct Generations {
     old: HashMap<BlockId, Arc<Block>>,
 }
 
+impl Generations {
+    /// Returns the old generation, so that the caller frees it outside the lock.
+    fn rotate(&mut self) -> HashMap<BlockId, Arc<Block>> {
+        self.young_bytes = 0;
+        std::mem::replace(&mut self.old, std::mem::take(&mut self.young))
+    }
+}
+
 impl BlockCache {
     pub(crate) fn get(&self, id: BlockId) -> Option<Arc<Block>> {
         let mut cache = self.0.lock();
@@ -226,10 +234,13 @@ impl BlockCache {
         cache.young_bytes += block.memory_bytes();
         cache.young.insert(id, block);
         if cache.young_bytes >= CACHE_GENERATION_BYTES {
-            cache.young_bytes = 0;
-            let young = std::mem::take(&mut cache.young);
-            let _evicted = std::mem::replace(&mut cache.old, young);
+            let _evicted = cache.rotate();
             drop(cache);
         }
+    }
+
+    /// Drops the blocks that have not been used since the previous call.
+    pub(crate) fn expire(&self) {
+        let _evicted = self.0.lock().rotate();
     }
 }
