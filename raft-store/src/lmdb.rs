@@ -10,6 +10,7 @@ mod disk_full;
 pub(crate) mod export;
 mod map;
 mod packing;
+mod page_pool;
 pub(crate) mod pages;
 pub(crate) mod read_only;
 mod reads;

@@ -24,9 +24,9 @@ use throng_protocol::model::ClusterVersion;
 use super::pages::residency::PageMap;
 use super::reads::HeedReads;
 use super::retention::{RETAINING_FORMAT, Retention};
-use super::segment_files::{EXPIRY_INTERVAL, SegmentFiles};
+use super::segment_files::SegmentFiles;
 use super::sizes::SizeTracker;
-use super::{Db, Tables, WAL_FORMAT, disk_full, failure, packing, wal_position};
+use super::{Db, Tables, WAL_FORMAT, disk_full, failure, packing, page_pool, wal_position};
 use crate::store::dir::StoreDir;
 use crate::store::group_commit::CommitBackend;
 use crate::store::lookup::Lookup;
@@ -39,6 +39,9 @@ use crate::wal::{self, Purge, Salt, Wal, WalPosition};
 /// The longest time between a WAL write and the start of its checkpoint. A hot key is written to LMDB once per interval, and a restart
 /// replays no more than that and the retained log entries.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the checkpointer releases the buffers, blocks and files that a peak or a scan of the history has left behind.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The backlog that triggers a checkpoint early: about 50 ms of work.
 const CHECKPOINT_BYTES: usize = 8 * 1024 * 1024;
@@ -598,12 +601,13 @@ impl Disk {
 
     /// The checkpointer's loop: runs until the store closes or fails.
     fn run(&self) {
-        while self.wait_due() {
+        let mut released_at = Instant::now();
+        while self.wait_due(&mut released_at) {
             if let Err(failure) = self.checkpoint() {
                 // Wakes the callers that would otherwise wait for this checkpoint for ever.
                 self.fail(failure);
             }
-            self.segments.expire(Instant::now());
+            self.release_if_due(&mut released_at);
         }
         let (deferred, failure) = {
             let mut progress = self.progress.lock();
@@ -614,8 +618,17 @@ impl Disk {
         }
     }
 
+    fn release_if_due(&self, released_at: &mut Instant) {
+        if released_at.elapsed() >= RELEASE_INTERVAL {
+            self.segments.expire();
+            // A failure costs only memory, and the next checkpoint reports its cause.
+            let _ = page_pool::shrink(&self.env, &self.tables.meta);
+            *released_at = Instant::now();
+        }
+    }
+
     /// Waits until a checkpoint is due; `false` when the thread is to exit.
-    fn wait_due(&self) -> bool {
+    fn wait_due(&self, released_at: &mut Instant) -> bool {
         let mut progress = self.progress.lock();
         loop {
             if progress.failure.is_some() {
@@ -625,8 +638,8 @@ impl Disk {
                 if progress.closing {
                     return false;
                 }
-                if self.changed.wait_for(&mut progress, EXPIRY_INTERVAL).timed_out() {
-                    MutexGuard::unlocked(&mut progress, || self.segments.expire(Instant::now()));
+                if self.changed.wait_for(&mut progress, RELEASE_INTERVAL).timed_out() {
+                    MutexGuard::unlocked(&mut progress, || self.release_if_due(released_at));
                 }
                 continue;
             };

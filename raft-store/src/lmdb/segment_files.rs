@@ -6,7 +6,6 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -20,9 +19,6 @@ use crate::store::segments::{BlockCache, Location, Pins, SEGMENTS_DIR, SegmentId
 /// The files that stay open for reads. It is well below the usual limit of 1,024 per process.
 const OPEN_FILES_MAX: usize = 128;
 
-/// How often the open files are closed and unused blocks are dropped, so that a scan of the history does not hold both for good.
-pub(super) const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
-
 #[derive(Debug)]
 pub(crate) struct SegmentFiles {
     store: PathBuf,
@@ -31,7 +27,6 @@ pub(crate) struct SegmentFiles {
     open: Mutex<HashMap<SegmentId, Arc<File>>>,
     pins: Pins,
     cache: BlockCache,
-    expired_at: Mutex<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +68,6 @@ impl SegmentFiles {
             open: Mutex::default(),
             pins: Pins::default(),
             cache: BlockCache::default(),
-            expired_at: Mutex::new(Instant::now()),
         })
     }
 
@@ -82,14 +76,10 @@ impl SegmentFiles {
         self.catalog.lock().shard_bytes.clone()
     }
 
-    /// Releases files and blocks, at most once per [`EXPIRY_INTERVAL`].
-    pub fn expire(&self, now: Instant) {
-        let mut expired_at = self.expired_at.lock();
-        if now >= *expired_at + EXPIRY_INTERVAL {
-            *expired_at = now;
-            let _closed = std::mem::take(&mut *self.open.lock());
-            self.cache.expire();
-        }
+    /// Closes the files, and drops the blocks that have not been used since the previous call.
+    pub fn expire(&self) {
+        let _closed = std::mem::take(&mut *self.open.lock());
+        self.cache.expire();
     }
 
     fn path(&self, id: SegmentId) -> PathBuf {
@@ -252,11 +242,9 @@ mod tests {
             id
         });
 
-        let began = *files.expired_at.lock();
-        files.expire(began + EXPIRY_INTERVAL / 2);
         assert_eq!(files.open.lock().len(), 1);
-        for intervals in 1..=2 {
-            files.expire(began + EXPIRY_INTERVAL * intervals);
+        for _ in 0..2 {
+            files.expire();
             assert!(files.cache.get(used).is_some());
         }
         assert!(files.cache.get(unused).is_none() && files.open.lock().is_empty());
