@@ -923,7 +923,7 @@ public protocol ChatProtocol: AnyObject, Sendable {
     
     func next(version: UInt64?) async throws  -> ChatView
     
-    func setPosition(seq: UInt64?) 
+    func setWindowAnchor(seq: UInt64?) 
     
     func shown() throws  -> Shown
     
@@ -1083,8 +1083,8 @@ open func next(version: UInt64?)async throws  -> ChatView  {
         )
 }
     
-open func setPosition(seq: UInt64?)  {try! rustCall() {
-    uniffi_throng_ffi_fn_method_chat_set_position(
+open func setWindowAnchor(seq: UInt64?)  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_chat_set_window_anchor(
             self.uniffiCloneHandle(),
         FfiConverterOptionUInt64.lower(seq),$0
     )
@@ -13466,7 +13466,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_chat_next() != 20261) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_set_position() != 25290) {
+    if (uniffi_throng_ffi_checksum_method_chat_set_window_anchor() != 41439) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_chat_shown() != 4545) {

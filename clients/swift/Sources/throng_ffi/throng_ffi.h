@@ -364,9 +364,9 @@ uint64_t uniffi_throng_ffi_fn_method_chat_load(uint64_t ptr, uint64_t anchor, in
 uint64_t uniffi_throng_ffi_fn_method_chat_next(uint64_t ptr, RustBuffer version
 );
 #endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_POSITION
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_POSITION
-void uniffi_throng_ffi_fn_method_chat_set_position(uint64_t ptr, RustBuffer seq, RustCallStatus *_Nonnull out_status
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_WINDOW_ANCHOR
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SET_WINDOW_ANCHOR
+void uniffi_throng_ffi_fn_method_chat_set_window_anchor(uint64_t ptr, RustBuffer seq, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_SHOWN
@@ -1216,9 +1216,9 @@ uint16_t uniffi_throng_ffi_checksum_method_chat_next(void
     
 );
 #endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_POSITION
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_POSITION
-uint16_t uniffi_throng_ffi_checksum_method_chat_set_position(void
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_WINDOW_ANCHOR
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_SET_WINDOW_ANCHOR
+uint16_t uniffi_throng_ffi_checksum_method_chat_set_window_anchor(void
     
 );
 #endif
