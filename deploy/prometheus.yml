@@ -320,23 +320,23 @@ groups:
           description: "Run throng ctl status: it names the remedy for this queue. Find the source with throng ctl limits top. A restart only adds load."
       # A failed attempt counts as a slow one. Edges up to 0.2.0 do not export their failures.
       # The short window ends the alert with its cause: the attempts of a peak dominate the long one for five more minutes.
+      # With `for`, one good minute would restart the ten.
       - alert: ThrongAcksSlow
         expr: |-
-          1 - sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[5m]))
+          count_over_time((1 - sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[5m]))
             / sum by (job) (
               rate(throng_gateway_ack_seconds_count[5m]) + rate(throng_gateway_failed_sends_total[5m])
               or rate(throng_gateway_ack_seconds_count[5m])
-            ) > 0.01
+            ) > 0.01)[10m:1m]) >= 10
           unless sum by (job) (rate(throng_gateway_ack_seconds_bucket{le=~"1|1\\.0"}[1m]))
             / sum by (job) (
               rate(throng_gateway_ack_seconds_count[1m]) + rate(throng_gateway_failed_sends_total[1m])
               or rate(throng_gateway_ack_seconds_count[1m])
             ) > 0.995
-        for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the attempts to send at {{ $labels.job }} fail or take over 1 s"
+          summary: "for 10 minutes, over 1 % of the attempts to send at {{ $labels.job }} have failed or taken over 1 s"
           description: "Run throng ctl status. If it shows no cause, throng ctl why names the slow stage of recent messages. Also check leader placement with throng ctl leaders."
       - alert: ThrongChannelLate
         expr: |-

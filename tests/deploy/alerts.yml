@@ -33,15 +33,17 @@ tests:
       - expr: sum by (job) (ALERTS{alertname="ThrongAcksSlow",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{job="failing"}', value: 1}, {labels: '{job="older"}', value: 1}]
-  - name: slow acks raise no alert after a peak has ended
+  - name: slow acks raise no alert after a peak has ended, but do if they keep returning
     interval: 15s
     input_series:
       - {series: 'throng_gateway_ack_seconds_bucket{job="peak",le="1.0"}', values: 0+5000x28 140100+100x40}
       - {series: 'throng_gateway_ack_seconds_count{job="peak"}', values: 0+10000x28 280100+100x40}
+      - {series: 'throng_gateway_ack_seconds_bucket{job="stalls",le="1.0"}', values: 0+100x11 1100+100x11 2200+100x11 3300+100x11 4400+100x11 5500+100x11}
+      - {series: 'throng_gateway_ack_seconds_count{job="stalls"}', values: 0+100x71}
     promql_expr_test:
-      - expr: max_over_time(ALERTS{alertname="ThrongAcksSlow",alertstate="firing"}[17m])
+      - expr: max by (job) (max_over_time(ALERTS{alertname="ThrongAcksSlow",alertstate="firing"}[17m]))
         eval_time: 17m
-        exp_samples: []
+        exp_samples: [{labels: '{job="stalls"}', value: 1}]
   - name: a node that is down is no cut, and the elections of one failover or a burst of loss raise no alert
     interval: 15s
     input_series:
