@@ -2,9 +2,10 @@
 
 use throng_protocol::code::{Class, Code};
 
-use super::{Violation, deleted};
+use super::Violation;
 use crate::cluster::REQUEST_DEADLINE;
-use crate::history::{Answer, Host, What};
+use crate::history::{Answer, Ask, Host, What};
+use crate::places::Placing;
 use crate::run::{Asked, Run};
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -37,7 +38,13 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         })
     };
     // A channel that is deleted and created again takes several consecutive commits to open, and refuses sends as retryable meanwhile.
-    let awaits_channel = |send: &Asked| deleted::may_lack(run, send.ask, (send.at_us, send.answered_us()));
+    let awaits_channel = |send: &Asked, channel| {
+        run.ops.values().any(|other| {
+            matches!(other.ask, Ask::Place { channel: placed, placing: Placing::Create | Placing::Delete } if placed == channel)
+                && other.at_us < send.answered_us()
+                && send.at_us < other.answered_us()
+        })
+    };
     let is_disk_slow = events
         .iter()
         .any(|event| matches!(event.what, What::DiskSlow { .. }));
@@ -46,7 +53,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             && send.at_us >= recovered_us
             && send.answered_us() < run.liveness_us
             && !is_own_fault(send)
-            && !(is_disk_slow && (is_queued(send, channel) || awaits_channel(send)))
+            && !(is_disk_slow && (is_queued(send, channel) || awaits_channel(send, channel)))
         {
             let text = format!(
                 "{} got no ack for {:?}, although a healthy quorum was connected",
@@ -68,8 +75,6 @@ fn has_failed(send: &Asked) -> bool {
 mod tests {
     use super::super::story::{D1, Story, UNAVAILABLE};
     use super::*;
-    use crate::history::Ask;
-    use crate::places::Placing;
     use crate::world::FLEETING;
 
     #[test]
@@ -110,19 +115,19 @@ mod tests {
     }
 
     #[test]
-    fn a_send_may_fail_on_a_slow_disk_while_its_channel_is_missing() {
-        for (is_slow, placing, holds) in [
-            (true, Placing::Delete, true),
-            (true, Placing::Create, false),
-            (false, Placing::Delete, false),
-        ] {
+    fn a_send_may_fail_on_a_slow_disk_while_its_channel_is_created() {
+        for (is_slow, is_created, holds) in [(true, false, true), (true, true, false), (false, false, false)]
+        {
             let mut story = Story::new();
             story.event(Host::World, What::HealthyQuorum { recovery_ms: 0 });
             if is_slow {
                 story.event(Host::World, What::DiskSlow { ms: 400 });
             }
-            let channel = FLEETING;
-            story.governed(Ask::Place { channel, placing });
+            let (channel, placing) = (FLEETING, Placing::Create);
+            let create = story.ask(D1, Ask::Place { channel, placing });
+            if is_created {
+                story.answer(D1, create, Answer::Done);
+            }
             story.wait(1);
             let op = story.send_in(channel, D1, 1);
             story.refused(D1, op, UNAVAILABLE, true);
