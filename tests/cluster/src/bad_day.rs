@@ -2,6 +2,7 @@
 
 mod alerts;
 mod community;
+mod scroller;
 mod usage;
 
 use std::collections::BTreeMap;
@@ -81,8 +82,8 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let mut cluster = Deployment::start(&orders.old, &dir, vec![""; 3], String::new())?;
     cluster.start_edges([""; EDGES])?;
     let mut communities = [
-        Community::import(cluster.adopt("old")?.ctl, &trace).await?,
-        Community::import(cluster.adopt("new")?.ctl, &trace).await?,
+        Community::import(cluster.adopt("old")?, &trace, orders.seed).await?,
+        Community::import(cluster.adopt("new")?, &trace, orders.seed).await?,
     ];
     for (half, client) in [&orders.old, &orders.binary].into_iter().enumerate() {
         communities[half].start_replay(client, &trace, half, orders)?;
@@ -186,14 +187,23 @@ impl Day<'_> {
         self.ctl()
             .run(&["upgrade", "finish", "--backup", &backup])
             .await?;
-        let imported: usize = self.communities.iter().map(Community::imported).sum();
-        for (name, address) in &self.cluster.observed()[..3] {
-            let address = address.to_string();
+        self.await_sealed(3, 0).await?;
+        self.report.note("sealed_s", json!(began.elapsed().as_secs()));
+        Ok(())
+    }
+
+    /// Waits until the first `nodes` core nodes have no backlog, and have sealed the imported messages and `more`.
+    async fn await_sealed(&self, nodes: usize, more: u64) -> Result<()> {
+        let due = self.communities.iter().map(Community::imported).sum::<usize>() as u64 + more;
+        for (name, address) in &self.cluster.observed()[..nodes] {
             let is_sealed =
-                async || Ok(storage::metrics(&address).await?.count(SEALED_RECORDS)? >= imported as u64);
+                async || {
+                    let metrics = storage::metrics(&address.to_string()).await?;
+                    Ok(metrics.count(SEALED_RECORDS)? >= due
+                        && metrics.count("throng_core_sealing_shards")? == 0)
+                };
             storage::until(&format!("sealing on {name}"), is_sealed).await?;
         }
-        self.report.note("sealed_s", json!(began.elapsed().as_secs()));
         Ok(())
     }
 
@@ -225,6 +235,7 @@ impl Day<'_> {
 
     /// Returns the start of the backup.
     async fn raid_erasure_and_backup(&mut self) -> Result<SystemTime> {
+        let raided = SystemTime::now();
         let raids = self
             .communities
             .iter()
@@ -239,6 +250,7 @@ impl Day<'_> {
         };
         let (raids, erasures, (began, backup)) =
             tokio::try_join!(try_join_all(raids), try_join_all(erasures), backup)?;
+        self.prometheus.causes.push(Cause::raid(raided));
         self.report.note("raids", json!(raids));
         self.report.note("erasures_s", json!(erasures));
         self.report.note("incremental_backup", backup);
@@ -293,6 +305,7 @@ impl Day<'_> {
         }
         // Before the audits' own load.
         self.prometheus.audit(&mut self.report)?;
+        self.await_sealed(1, self.peaks[0].1.ledger.total()).await?;
         for community in &self.communities {
             self.report.check(community.audit_logs(None));
             self.report.check(community.audit_raid());

@@ -117,6 +117,18 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests cache expiry and late callers; the clock is paused",
     ),
     (
+        "tests/cluster/src/bad_day.rs",
+        "the durations of faults are the scenario",
+    ),
+    (
+        "tests/cluster/src/bad_day/community.rs",
+        "paces the raiders, and gives them time before their bans",
+    ),
+    (
+        "tests/cluster/src/bad_day/usage.rs",
+        "spreads samples over a period",
+    ),
+    (
         "tests/cluster/e2e/balancer.rs",
         "polls a health check before a deadline, as a load balancer does",
     ),

@@ -26,8 +26,10 @@ const LAG_MAX_S: u64 = 90;
 
 /// A fault that has ended.
 pub(super) struct Cause {
-    /// The alerts that it explains. The first must fire.
+    /// The alerts that it explains.
     alerts: &'static [&'static str],
+    /// The one that must fire.
+    required: Option<&'static str>,
     /// The value of a label by which they name it.
     subject: Option<String>,
     seconds: RangeInclusive<u64>,
@@ -41,6 +43,14 @@ impl Cause {
             None,
             began,
         )
+    }
+
+    /// A raid with its cleanup overloads only a slow machine.
+    pub fn raid(began: SystemTime) -> Self {
+        Self {
+            required: None,
+            ..Self::peak(began)
+        }
     }
 
     pub fn hung_disk(node: usize, began: SystemTime) -> Self {
@@ -59,6 +69,7 @@ impl Cause {
     fn until_now(alerts: &'static [&'static str], node: Option<usize>, began: SystemTime) -> Self {
         Self {
             alerts,
+            required: alerts.first().copied(),
             subject: node.map(|id| format!("core-{id}")),
             seconds: unix_s(began)..=unix_s(SystemTime::now()) + LAG_MAX_S,
         }
@@ -149,7 +160,7 @@ impl Prometheus {
         }
         report.note("alerts", json!(lines));
         for cause in &self.causes {
-            let name = cause.alerts[0];
+            let Some(name) = cause.required else { continue };
             if !alerts
                 .iter()
                 .any(|alert| alert.name() == name && cause.explains(alert))

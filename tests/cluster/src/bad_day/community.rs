@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::Method;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use throng_client::{ChannelId, Class, Client, GroupId};
 use throng_cluster::history::Trace;
 use throng_harness::api::Api;
@@ -16,20 +19,21 @@ use throng_harness::cluster_file::ClusterFile;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::scroller::{self, History};
 use super::{Orders, Report};
 use crate::audit::{self, Line};
 use crate::ctl::Ctl;
-use crate::deployment::eventually;
+use crate::deployment::{App, EDGES, eventually};
 use crate::process::{Binary, Running, log_file};
 use crate::storage::until_done;
 use crate::{PATIENCE, sdk};
 
-const GROUP: &str = "community";
+pub(super) const GROUP: &str = "community";
 /// Messages per second. Two apps play a year of a large community in an hour.
 const RATE: u64 = 20;
 
 /// The raided channel. It is not in the trace, but the raiders' bans are fences in every channel of the group.
-const LOBBY: &str = "raided";
+const LOBBY: &str = "raided-on-the-bad-day";
 /// As many as one bulk removal takes. Each sends a message per [`SPAM_PACE`].
 const RAIDERS: usize = 500;
 const SPAM_PACE: Duration = Duration::from_secs(2);
@@ -38,11 +42,11 @@ const ERASED_NAME: &str = "(erased user)";
 
 pub(super) struct Community {
     pub ctl: Ctl,
-    /// The log of each channel after the import.
-    history: BTreeMap<String, Vec<Line>>,
+    history: History,
     /// The user who wrote most of the history.
     author: String,
     replay: Option<Running>,
+    scrollers: JoinSet<Result<()>>,
 }
 
 /// A line of a replay's `sends.jsonl`.
@@ -52,11 +56,20 @@ struct Ack {
     sender: String,
     ch: String,
     seq: u64,
+    ts: u64,
     t_us: u64,
 }
 
+/// A line of a replay's trace. Its index is its idempotency key.
+#[derive(Deserialize)]
+struct Played {
+    len: usize,
+}
+
 impl Community {
-    pub async fn import(ctl: Ctl, trace: &Trace) -> Result<Self> {
+    /// Imports the history, and starts a scroller at each edge.
+    pub async fn import(app: App, trace: &Trace, seed: u64) -> Result<Self> {
+        let ctl = app.ctl.clone();
         let file = ctl.cluster.join("history.jsonl");
         trace.write(&file, GROUP, usize::MAX, 1)?;
         let import = ["history", "import", &file.to_string_lossy(), "--finish"];
@@ -73,7 +86,18 @@ impl Community {
             .into_iter()
             .max_by_key(|(_, count)| *count)
             .context("no author")?;
+        let (history, mut scrollers) = (History::new(history), JoinSet::new());
+        for edge in 0..EDGES {
+            let client = app.connect(&format!("scroller-{edge}"), edge).await?;
+            scrollers.spawn(scroller::run(
+                client,
+                History::clone(&history),
+                author.to_owned(),
+                seed + edge as u64,
+            ));
+        }
         Ok(Self {
+            scrollers,
             ctl,
             history,
             author: author.to_owned(),
@@ -107,6 +131,9 @@ impl Community {
     }
 
     pub fn ensure_live(&mut self) -> Result<()> {
+        if let Some(ended) = self.scrollers.try_join_next() {
+            ended??;
+        }
         let replay = self.replay.as_mut().context("no replay")?;
         if !replay.has_exited()? {
             return Ok(());
@@ -120,6 +147,8 @@ impl Community {
     /// The replay audits every delivery and unread count.
     pub fn finish_replay(&mut self, patience: Duration, report: &mut Report) -> Result<()> {
         let (status, output) = self.replay.take().context("no replay")?.rest(patience)?;
+        report.check(self.scrollers.try_join_next().map_or(Ok(()), |ended| ended?));
+        self.scrollers.abort_all();
         let app = ClusterFile::read(&self.ctl.cluster)?.app_id;
         let replayed = serde_json::from_str(&output).unwrap_or(Value::String(output));
         report.note(&format!("{app}_clients"), replayed);
@@ -159,6 +188,10 @@ impl Community {
             anyhow::Ok(())
         };
         tokio::join!(arrive, sleep(unnoticed)).0?;
+        ensure!(
+            raiders.try_join_next().is_none(),
+            "a raider is refused before the ban"
+        );
         let (began, path) = (Instant::now(), format!("{GROUP}/removals"));
         let ban = json!({"users": names, "ban": {"delete_messages_seconds": 3_600}});
         eventually(async || api.call(Method::POST, &path, ban.clone()).await).await?;
@@ -167,6 +200,10 @@ impl Community {
             .context("banned raiders can still send")?
             .into_iter()
             .sum::<Result<_>>()?;
+        ensure!(
+            sent >= RAIDERS as u64,
+            "the raiders have sent only {sent} messages"
+        );
         until_done(&api, &format!("groups/{GROUP}/deletion")).await?;
         Ok(json!({"spam": sent, "cleaned_s": began.elapsed().as_secs()}))
     }
@@ -190,19 +227,17 @@ impl Community {
         let until_us = backed_up
             .map_or(Ok(Duration::MAX), |time| time.duration_since(UNIX_EPOCH))?
             .as_micros();
-        let sends = fs::read(self.ctl.cluster.join("record/sends.jsonl"))?;
-        let acks = serde_json::Deserializer::from_slice(&sends).into_iter::<Ack>();
-        let mut acks = acks.collect::<Result<Vec<_>, _>>()?;
+        let played: Vec<Played> = json_lines(&self.ctl.cluster.join("trace.jsonl"))?;
+        let mut acks: Vec<Ack> = json_lines(&self.ctl.cluster.join("record/sends.jsonl"))?;
         acks.retain(|ack| u128::from(ack.t_us) < until_us);
         ensure!(!acks.is_empty(), "the replay has recorded no ack");
-        for (channel, history) in &self.history {
+        for (channel, history) in self.history.iter() {
             let log = audit::export_of(&self.ctl, GROUP, channel)?;
             let messages = log.iter().filter(|line| line.kind == "message");
             let stored = BTreeMap::from_iter(messages.map(|line| (line.seq, line)));
             for imported in history.iter().filter(|line| line.kind == "message") {
                 let found = stored.get(&imported.seq).copied();
-                let is_erased =
-                    |line: &Line| line.hash.is_none() && line.sender.as_deref() == Some(ERASED_NAME);
+                let is_erased = |line: &Line| !has_body(line) && line.sender.as_deref() == Some(ERASED_NAME);
                 let is_right = match imported.sender.as_ref() == Some(&self.author) {
                     true => found.is_some_and(|line| backed_up.is_some() || is_erased(line)),
                     false => found == Some(imported),
@@ -210,11 +245,19 @@ impl Community {
                 ensure!(is_right, "{channel}: the imported {imported:?} is now {found:?}");
             }
             for ack in acks.iter().filter(|ack| ack.ch == *channel) {
-                let found = stored.get(&ack.seq);
-                let key = found.map(|line| (line.sender.as_ref(), line.client_id));
+                let (found, n) = (stored.get(&ack.seq).copied(), ack.client_id);
+                let body = Vec::from_iter(format!("{n} ").bytes().cycle().take(played[n as usize].len));
+                let acked = Line {
+                    seq: ack.seq,
+                    ts: ack.ts,
+                    kind: "message".to_owned(),
+                    sender: Some(ack.sender.clone()),
+                    client_id: Some(n),
+                    hash: Some(sha256(&body)),
+                };
                 ensure!(
-                    key == Some((Some(&ack.sender), Some(ack.client_id))),
-                    "{ack:?} is stored as {found:?}"
+                    found == Some(&acked),
+                    "{channel}: the acked {acked:?} is stored as {found:?}"
                 );
             }
             let mut keys = BTreeSet::new();
@@ -231,9 +274,7 @@ impl Community {
     /// Only the message from before the raid is left.
     pub fn audit_raid(&self) -> Result<()> {
         let log = audit::export_of(&self.ctl, GROUP, LOBBY)?;
-        let left = log
-            .iter()
-            .filter(|line| line.kind == "message" && line.hash.is_some());
+        let left = log.iter().filter(|line| line.kind == "message" && has_body(line));
         let left = Vec::from_iter(left.map(|line| line.seq).take(10));
         ensure!(left == [1], "the raided channel has the messages {left:?}");
         Ok(())
@@ -242,6 +283,25 @@ impl Community {
     fn api(&self) -> Result<Api> {
         Api::of(&ClusterFile::read(&self.ctl.cluster)?)
     }
+}
+
+fn json_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
+    let bytes = fs::read(path)?;
+    Ok(serde_json::Deserializer::from_slice(&bytes)
+        .into_iter()
+        .collect::<Result<_, _>>()?)
+}
+
+/// The hash of a body, as in an export.
+pub(super) fn sha256(body: &[u8]) -> String {
+    Sha256::digest(body)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
+
+fn has_body(line: &Line) -> bool {
+    line.hash.as_ref().is_some_and(|hash| *hash != sha256(b""))
 }
 
 /// Sends until the ban, and returns the number of acks.

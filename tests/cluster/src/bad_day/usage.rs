@@ -15,7 +15,7 @@ use crate::process::memory_bytes;
 const SAMPLES: u32 = 21;
 const GROWTH_MAX: f64 = 1.2;
 
-/// Totals by kind of process, because leaders and clients move between the processes of one kind.
+/// The total and the largest value by kind of process, because leaders and clients move between the processes of one kind.
 pub(super) struct Usage(BTreeMap<String, u64>);
 
 impl Usage {
@@ -30,6 +30,8 @@ impl Usage {
                     ("open_files", files),
                 ] {
                     samples.entry(format!("{kind}_{name}")).or_default()[sample] += value;
+                    let largest = &mut samples.entry(format!("largest_{kind}_{name}")).or_default()[sample];
+                    *largest = value.max(*largest);
                 }
             }
             sleep(period / SAMPLES).await;

@@ -102,12 +102,13 @@ impl Trace {
     /// those of [`Self::write`], except for the group's creator: the replay makes the first name its owner.
     pub fn write_replay(&self, path: &Path, first: usize, count: u64) -> Result<()> {
         let mut file = BufWriter::new(File::create(path)?);
-        let mut renumbered = BTreeMap::new();
+        let (mut renumbered, mut users) = (BTreeMap::new(), BTreeMap::new());
         for (n, message) in (0..count).zip(self.messages.iter().cycle().skip(first)) {
+            let number = users.len();
             let user = if n == 0 {
                 "host".to_owned()
             } else {
-                format!("live-{}", message.u)
+                format!("live-{}", users.entry(&message.u).or_insert(number))
             };
             let quoted = message.q.and_then(|q| renumbered.get(&q));
             writeln!(
