@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Error, Result};
-use futures_util::future::try_join_all;
+use futures_util::future::{FutureExt as _, try_join_all};
 use serde::Serialize;
 use serde_json::{Value, json};
 use throng_cluster::history::Trace;
@@ -271,7 +271,7 @@ impl Day<'_> {
         // The peak begins with the replacement, and ends whether or not that is complete.
         let (replaced, peak) = tokio::join!(
             async { ctl.run(&args).await.map(|_| began.elapsed().as_secs()) },
-            self.during_peak(0, async { Ok(sleep(FAULT - HEAD_START).await) })
+            self.during_peak(0, sleep(FAULT - HEAD_START).map(Ok))
         );
         peak?;
         self.report.note("replaced_s", json!(replaced?));

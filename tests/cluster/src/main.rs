@@ -466,16 +466,7 @@ fn run(command: Command) -> Result<ExitCode> {
             let report = runtime.block_on(regions::run(&orders))?;
             conclude(&report, json, report.holds())
         }
-        Command::LeaderKill { kills, common } => {
-            let orders = leader_kill::Orders {
-                binary: common.binary()?,
-                kills,
-                seed: common.seed,
-                dir: common.dir()?,
-            };
-            let report = runtime.block_on(leader_kill::run(&orders))?;
-            conclude(&report, common.json, report.holds(kills))
-        }
+        Command::LeaderKill { kills, common } => runtime.block_on(kill_leaders(kills, common)),
         Command::CatchUp(args) => runtime.block_on(args.run()),
         Command::Growth(args) => runtime.block_on(args.run()),
         Command::SealedHistory(args) => runtime.block_on(args.run()),
@@ -539,6 +530,17 @@ async fn race_for_code(common: Common) -> Result<ExitCode> {
     };
     let report = invitations::run(&orders).await?;
     conclude(&report, common.json, report.holds())
+}
+
+async fn kill_leaders(kills: usize, common: Common) -> Result<ExitCode> {
+    let orders = leader_kill::Orders {
+        binary: common.binary()?,
+        kills,
+        seed: common.seed,
+        dir: common.dir()?,
+    };
+    let report = leader_kill::run(&orders).await?;
+    conclude(&report, common.json, report.holds(kills))
 }
 
 fn regions_orders(
