@@ -321,7 +321,7 @@ impl Reconciler<'_> {
         let (key, user) = list.record(name);
         if stored.is_none() && self.stays_out(list, name, line).await? {
             let text = format_args!("{name} was removed from {list} in throng, and stays out");
-            self.differences.add("not_readded", text);
+            self.differences.add("kept_removed", text);
             return Ok(None);
         }
         let mut version = 0;

@@ -47,7 +47,7 @@ impl Reconciler<'_> {
             let text = format_args!(
                 "{name} is in {list} although the list omits it: the `group` line names this creator"
             );
-            self.differences.add("not_removed", text);
+            self.differences.add("kept_unlisted", text);
         }
         let refused = self.stage.first_loss(&declared.key)?;
         let sql = "SELECT name, json FROM surveyed_items WHERE list = ?1 AND name > ?2
@@ -62,7 +62,7 @@ impl Reconciler<'_> {
                 .await?
             {
                 let text = format_args!("{name} stays in {list} although the file omits it: {reason}");
-                self.differences.add("not_removed", text);
+                self.differences.add("kept_unlisted", text);
                 continue;
             }
             match (refused, list.kind) {
@@ -70,7 +70,7 @@ impl Reconciler<'_> {
                 (Some(line), Kind::Bans | Kind::Channels) => {
                     let text =
                         format_args!("{name} stays in {list}, because the refused line {line} may name it");
-                    self.differences.add("not_removed", text);
+                    self.differences.add("kept_unlisted", text);
                     continue;
                 }
                 (Some(_), _) if self.args.accept_loss => {}

@@ -254,7 +254,7 @@ async fn a_creator_whom_a_complete_member_list_omits_is_reported() {
     let complete = r#"{"type":"complete","group":"g","list":"members"}"#;
     let [ann, bob] = ["ann", "bob"].map(|user| format!(r#"{{"type":"member","group":"g","user":"{user}"}}"#));
     for (lines, due) in [
-        ([group, bob.as_str(), complete], json!({"not_removed": 1})),
+        ([group, bob.as_str(), complete], json!({"kept_unlisted": 1})),
         ([group, ann.as_str(), complete], json!({})),
         ([group, bob.as_str(), ""], json!({})),
     ] {

@@ -218,7 +218,7 @@ impl Import<'_> {
             "{} in {group}/{name} is not from an import of this source",
             entry.place
         );
-        self.differences.add("messages_not_removed", text);
+        self.differences.add("kept_messages", text);
         Ok(())
     }
 
