@@ -26,6 +26,14 @@ const UNSAFE_IN: &[(&str, &str)] = &[
         "an allocator is unsafe by its interface",
     ),
     (
+        "cli/allocator/src/lib.rs",
+        "rustix does not have glibc's `malloc_trim`",
+    ),
+    (
+        "raft-store/src/lmdb/page_pool.rs",
+        "its test reads the size of the C heap from glibc",
+    ),
+    (
         "tests/sim/src/entropy.rs",
         "overriding libc's `getrandom` needs an unmangled symbol and raw pointers",
     ),

@@ -47,7 +47,8 @@ extension Client {
         _ id: UInt64, of message: Position, group: String, channel: String, to file: URL,
         progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
     ) async throws {
-        try await save(id, of: reportedFileURLs(of: message, group: group, channel: channel), to: file, progress: progress)
+        let urls = try await reportedFileURLs(of: message, group: group, channel: channel)
+        try await save(id, of: urls, to: file, progress: progress)
     }
 
     private func save(
