@@ -124,11 +124,13 @@ fn channel_log(audited: &mut Audited, name: &str, acked: &BTreeMap<u64, Acked>, 
     }
 }
 
+/// A digest in the form of [`Line::hash`].
+pub fn hex(digest: &[u8]) -> String {
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 fn is_of(line: &Line, ack: &Acked) -> bool {
-    let hash = ack
-        .hash
-        .iter()
-        .fold(String::new(), |text, byte| format!("{text}{byte:02x}"));
+    let hash = hex(&ack.hash);
     let sender = format!("user-{}", ack.sender);
     line.ts == ack.ts
         && line.client_id == Some(ack.client_id)

@@ -294,10 +294,7 @@ fn json_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
 
 /// The hash of a body, as in an export.
 pub(super) fn sha256(body: &[u8]) -> String {
-    Sha256::digest(body)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    audit::hex(&Sha256::digest(body))
 }
 
 fn has_body(line: &Line) -> bool {
