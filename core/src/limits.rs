@@ -444,8 +444,8 @@ pub const SIGNAL_QUEUE_TTL: Duration = Duration::from_secs(2);
 /// each remaining channel's update has only its newest entry.
 pub const LIST_UPDATE_WEIGHT_MAX: usize = 100_000;
 
-/// The maximum number of entries in a replica's change log, at 40 bytes each: enough for a busy minute. A poll from an older index is
-/// answered with "anything may have changed".
+/// The maximum number of entries in a replica's change log, at 40 bytes each. A poll from an older index is answered with
+/// "anything may have changed".
 pub const CHANGE_LOG_MAX: usize = 65_536;
 
 /// The maximum number of users of one session shard who wait for a notification that their channel list has changed. Edges find the

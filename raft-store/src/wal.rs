@@ -116,6 +116,7 @@ impl Wal {
 
     /// Switches to the other file, whose records must all be checkpointed. If that has not been trimmed recently, it is cut to `keep` bytes.
     pub fn rotate(&mut self, keep: usize) {
+        self.files[self.active].release_buffer();
         self.active = 1 - self.active;
         self.offset = 0;
         self.files[self.active].trim_if_due(keep);

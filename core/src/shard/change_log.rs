@@ -3,7 +3,7 @@
 //! Each edge polls once a second for all its users. Every replica keeps the log, ordered by log index, so any leader can serve
 //! it, and it adds no write to a message.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{AffectedMembers, group_hash};
@@ -12,6 +12,9 @@ use throng_raft_store::Notice;
 use throng_state::ListChange;
 
 use crate::limits::CHANGE_LOG_MAX;
+
+/// The fewest changes between two compactions.
+const COMPACTION_CHANGES_MIN: usize = 1_024;
 
 /// The subject of a change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,6 +91,9 @@ struct RecentChanges {
     truncated_at: Option<u64>,
     /// The index up to which changes are known.
     applied_index: u64,
+    /// The number of changes that the last compaction kept, and of those added since.
+    compacted: usize,
+    added: usize,
 }
 
 impl RecentChanges {
@@ -96,9 +102,24 @@ impl RecentChanges {
             let evicted = self.changes.pop_front().map(|(index, _)| index);
             self.truncated_at = self.truncated_at.max(evicted);
         }
-        // Allocated once: untouched pages are not resident, whereas the buffers left behind by doubling are.
-        self.changes.reserve_exact(CHANGE_LOG_MAX - self.changes.len());
         self.changes.push_back((index, change));
+        self.added += 1;
+        if self.added >= self.compacted.max(COMPACTION_CHANGES_MIN) {
+            self.compact();
+        }
+    }
+
+    /// Keeps only the last change of each channel, which answers the same polls. Memory then follows the number of channels, not of messages.
+    fn compact(&mut self) {
+        let mut seen = HashSet::new();
+        let mut kept = VecDeque::new();
+        while let Some((index, change)) = self.changes.pop_back() {
+            if !matches!(change, Change::Channel(channel) if !seen.insert(channel)) {
+                kept.push_front((index, change));
+            }
+        }
+        (self.compacted, self.added) = (kept.len(), 0);
+        self.changes = kept;
     }
 }
 
@@ -112,7 +133,7 @@ impl ChangeLog {
             .get_or_insert(index.saturating_sub(1).max(applied_index));
         recent.applied_index = index;
         for change in notices.iter().flat_map(changes) {
-            // Coalesce consecutive equal changes, so that a busy channel does not evict the other changes from the log.
+            // Coalesce consecutive equal changes, so that a busy group does not evict the other changes from the log.
             if recent.changes.back().is_some_and(|(_, last)| *last == change) {
                 recent.changes.pop_back();
             }
@@ -123,9 +144,9 @@ impl ChangeLog {
     /// Clears the log, after a snapshot at `index` has replaced the state.
     pub fn on_replaced(&self, index: u64) {
         *self.0.lock() = RecentChanges {
-            changes: VecDeque::new(),
             truncated_at: Some(index),
             applied_index: index,
+            ..RecentChanges::default()
         };
     }
 
@@ -215,10 +236,22 @@ mod tests {
         let log = ChangeLog::default();
         let retained = CHANGE_LOG_MAX as u64;
         for index in 1..=retained + 5 {
-            log.on_applied(index, &[advanced(index % 2)]);
+            log.on_applied(index, &[advanced(index)]);
         }
         assert_eq!(channels(log.since(4)), (retained + 5, None));
-        assert_eq!(channels(log.since(5)), (retained + 5, Some(vec![0, 1])));
-        assert_eq!(log.0.lock().changes.capacity(), CHANGE_LOG_MAX);
+        assert_eq!(channels(log.since(5)).1, Some((6..=retained + 5).collect()));
+    }
+
+    #[test]
+    fn a_peak_in_a_few_channels_takes_little_memory_and_evicts_nothing() {
+        let log = ChangeLog::default();
+        log.on_applied(1, &[advanced(9)]);
+        let last = 2 * CHANGE_LOG_MAX as u64;
+        for index in 2..=last {
+            log.on_applied(index, &[advanced(index % 4)]);
+        }
+        assert_eq!(channels(log.since(0)), (last, Some(vec![0, 1, 2, 3, 9])));
+        assert_eq!(channels(log.since(last - 2)), (last, Some(vec![0, 3])));
+        assert!(log.0.lock().changes.capacity() <= 2 * COMPACTION_CHANGES_MIN);
     }
 }

@@ -21,11 +21,12 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId};
 use throng_state::limits::Bounds;
 use throng_state::{ApplyError, Effect, ListChange, Outgoing};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::log::put_meta;
 use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{Install, Snapshot, SnapshotData, meta_of};
-use crate::state::cache::ReadCache;
+use crate::state::cache::{GENERATION_TIME, ReadCache};
 use crate::state::cold::PausedView;
 use crate::state::view::{ApplyView, FailureTrackingReads, LiveView};
 use crate::state::{BufferStatus, LiveState, RangeDeleter, ShardState};
@@ -83,6 +84,7 @@ pub struct StateMachine {
     observer: Arc<dyn Observer>,
     bounds: Bounds,
     cache: ReadCache,
+    cache_aged_at: Instant,
 }
 
 impl std::fmt::Debug for StateMachine {
@@ -115,6 +117,7 @@ impl StateMachine {
             observer,
             bounds,
             cache: ReadCache::default(),
+            cache_aged_at: Instant::now(),
         }
     }
 
@@ -320,6 +323,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
+        if self.cache_aged_at.elapsed() >= GENERATION_TIME {
+            self.cache.age();
+            self.cache_aged_at = Instant::now();
+        }
         let mut chunks = entries.ready_chunks(APPLY_CHUNK);
         while let Some(entries) = chunks.next().await {
             let is_full = entries.len() == APPLY_CHUNK;

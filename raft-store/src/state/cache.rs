@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::mem;
+use std::time::Duration;
 
 use foldhash::fast::RandomState;
 use foldhash::quality::FixedState;
@@ -17,6 +18,9 @@ use crate::store::keys::MapKey;
 /// The maximum number of records per generation: the capacity of a table of 4,096 buckets. Two generations cover about a thousand busy
 /// channels.
 const GENERATION_RECORDS_MAX: usize = 3_584;
+
+/// The time after which a generation ends even if it is not full, so that the records of a peak do not stay resident.
+pub(crate) const GENERATION_TIME: Duration = Duration::from_secs(30);
 
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
 const MISSES_MAX: usize = 8_192;
@@ -134,6 +138,12 @@ impl ReadCache {
         }
     }
 
+    /// Ends the current generation. Records that were not used since the previous call are dropped.
+    pub fn age(&mut self) {
+        self.records.age();
+        self.last_records.age();
+    }
+
     /// Invalidates all entries.
     pub fn clear(&mut self) {
         *self = Self::default();
@@ -209,9 +219,13 @@ impl<V> Generations<V> {
 
     fn put(&mut self, key: &[u8], value: V) {
         if self.young.len() >= GENERATION_RECORDS_MAX {
-            self.old = mem::take(&mut self.young);
+            self.age();
         }
         self.young.insert(MapKey::from(key), value);
+    }
+
+    fn age(&mut self) {
+        self.old = mem::take(&mut self.young);
     }
 
     fn invalidate(&mut self, key: &[u8]) {
@@ -305,6 +319,20 @@ mod tests {
         );
         cache.insert_last(b"one", None);
         assert_eq!(look_up(&mut cache, b"one"), Lookup::Hit(true));
+    }
+
+    #[test]
+    fn only_records_in_use_survive_two_generations() {
+        let mut cache = ReadCache::default();
+        cache.put(b"used", None);
+        cache.put(b"unused", None);
+        cache.insert_last(b"prefix", None);
+        for _ in 0..2 {
+            cache.age();
+            assert_eq!(cache.lookup(b"used", |_| ()), Some(()));
+        }
+        assert_eq!(cache.lookup(b"unused", |_| ()), None);
+        assert_eq!(cache.lookup_last(b"prefix", |_| ()), None);
     }
 
     #[test]

@@ -43,6 +43,11 @@ impl WalFile {
         self.length
     }
 
+    /// Frees the scratch space, which has the size of the largest write.
+    pub fn release_buffer(&mut self) {
+        self.buffer = Vec::new();
+    }
+
     pub fn trim_if_due(&mut self, keep: usize) {
         if self.trimmed_at.elapsed() >= TRIM_INTERVAL {
             self.trim(keep);
