@@ -9,6 +9,7 @@ mod layout;
 mod page;
 mod ports;
 pub(crate) mod push;
+mod restored;
 mod supervisor;
 mod topology;
 mod web;
@@ -296,25 +297,13 @@ impl System {
         files: &Files,
     ) -> Result<(), Failure> {
         let file = self.file.clone();
-        let ready = diagnosis::with_diagnosis(&file, self.await_ready(locked));
-        let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
-        announced.map_err(|_| {
-            let waiting: Vec<&str> = self
-                .ready
-                .iter()
-                .filter(|(_, ready)| !**ready)
-                .map(|(name, _)| &**name)
-                .collect();
-            Failure::new(
-                format!(
-                    "not ready within {} s: {}",
-                    READY_TIMEOUT.as_secs(),
-                    waiting.join(", ")
-                ),
-                locked.dir.join("logs").display().to_string(),
-                "check the logs in that directory",
-            )
-        })??;
+        tokio::select! {
+            ready = self.await_ready(locked) => ready?,
+            admin = restored::detect(&file) => {
+                restored::add_nodes(&admin, &file, locked).await?;
+                self.await_ready(locked).await?;
+            }
+        }
         let admin = Admin::connect(&self.file).await?;
         let topology = &locked.layout.topology;
         if let Some(replicas) = args.replicas.or(topology.replicas()) {
@@ -361,10 +350,31 @@ impl System {
     }
 
     async fn await_ready(&mut self, locked: &LockedDir) -> Result<(), Failure> {
-        while self.ready.values().any(|ready| !ready) {
-            self.step(locked).await?;
-        }
-        Ok(())
+        let file = self.file.clone();
+        let ready = diagnosis::with_diagnosis(&file, async {
+            while self.ready.values().any(|ready| !ready) {
+                self.step(locked).await?;
+            }
+            Ok(())
+        });
+        let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
+        announced.map_err(|_| {
+            let waiting: Vec<&str> = self
+                .ready
+                .iter()
+                .filter(|(_, ready)| !**ready)
+                .map(|(name, _)| &**name)
+                .collect();
+            Failure::new(
+                format!(
+                    "not ready within {} s: {}",
+                    READY_TIMEOUT.as_secs(),
+                    waiting.join(", ")
+                ),
+                locked.dir.join("logs").display().to_string(),
+                "check the logs in that directory",
+            )
+        })?
     }
 
     /// Handles the next supervisor event, and returns a line to print, if any. Fails if a child could not be started.

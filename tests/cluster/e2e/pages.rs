@@ -159,7 +159,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/operate/backup.md",
         "rehearsal",
-        "nowhere: it needs Ctrl-C and a second terminal; tests/cluster/e2e/recover.rs takes its steps without `up`",
+        "tests/cluster/e2e/recover.rs, which can stop and start `up`",
     ),
     (
         "docs/operate/sizing.md",

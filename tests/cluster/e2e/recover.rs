@@ -3,6 +3,7 @@
 use std::os::unix::fs::chown;
 use std::path::Path;
 
+use serde_json::json;
 use throng_client::{Client, GroupId};
 use throng_cluster::nodes::{Nodes, free_ports};
 
@@ -10,7 +11,7 @@ use tokio::runtime::Runtime;
 
 use crate::by_hand::{chat, exported};
 use crate::support::{Cluster, run};
-use crate::throng;
+use crate::{START, throng, up};
 
 fn root_is_refused_in_a_directory_of_another_user(data: &Path, recover: &[&str]) {
     if rustix::process::geteuid().is_root() {
@@ -163,4 +164,35 @@ fn a_backup_is_recovered_as_a_single_node_cluster_that_can_grow_again() {
     nodes.cores[0].kill().expect("killed");
     chat(dir.path(), &nodes.cluster(), "again", &[]);
     assert_eq!(exported(&nodes.cluster(), "town"), before);
+}
+
+/// The steps of "Rehearse a restore" in docs/operate/backup.md.
+#[test]
+fn up_adds_its_other_nodes_to_a_restored_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let data = dir.path().join("data");
+    let (mut first, cluster) = (up(&data, 1), Cluster::at(&data));
+    let messages = "groups/drill/channels/hall/messages";
+    cluster.create_hall("drill", "ann");
+    cluster.api("POST", messages, json!({"sender": "ann", "text": "before"}));
+    let (config, copy) = (path("data/core-1/config.toml"), path("copy"));
+    cluster.ctl_with("backup", &[&copy]).ok();
+    cluster.api("POST", messages, json!({"sender": "ann", "text": "after"}));
+    first.stop_cleanly(START).expect("stopped");
+
+    let recover = |flag| run(["ctl", "recover", "--config", &config, "--copy", &copy, flag]);
+    recover("--dry-run").prints(0, "nothing was changed");
+    recover("--others-are-lost").fails("this core node has data");
+    for id in 1..=3 {
+        std::fs::remove_dir_all(data.join(format!("core-{id}/store"))).expect("removed");
+    }
+    recover("--others-are-lost").ok();
+    let _second = up(&data, 1);
+    let page = cluster.get(messages).to_string();
+    assert!(
+        page.contains("\"before\"") && !page.contains("\"after\""),
+        "{page}"
+    );
+    cluster.ctl_until("status", |status| status.stdout.matches("may fail").count() == 3);
 }

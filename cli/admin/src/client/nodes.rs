@@ -30,6 +30,16 @@ impl Admin {
         self.call(request).await
     }
 
+    /// Whether a core node runs, and has no data.
+    pub async fn is_empty(&self, node: NodeId) -> bool {
+        let Some((_, addr)) = self.nodes.iter().find(|(id, _)| *id == node) else {
+            return false;
+        };
+        let request = rpc!(NodesRequest::Look);
+        let response = self.call_node(node, addr, &request, ATTEMPT_TIMEOUT).await;
+        matches!(response, Ok(Ok(groups)) if !groups.holds)
+    }
+
     /// Makes a node give up all leadership until its next start, unless a shard needs it. Returns the shards that it could not hand over.
     pub async fn drain(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
         self.request_drain(node, rpc!(NodesRequest::Drain)).await

@@ -6,7 +6,7 @@ use std::time::Duration;
 use throng_admin::{Admin, shard_change};
 use throng_output::failure::Failure;
 use throng_output::output;
-use throng_protocol::cluster::{ShardsChange, ShardsReport};
+use throng_protocol::cluster::{PreconditionFailure, ShardsChange};
 use throng_protocol::ids::PoolId;
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +24,10 @@ pub async fn run(
     pool: Option<&PoolId>,
     locked: &LockedDir,
 ) -> Result<(), Failure> {
-    let dir = &locked.dir;
+    let place = async |change: &ShardsChange| {
+        let request = async || admin.change_shards(change, false).await;
+        commit("the shards could not be placed", &locked.dir, request).await
+    };
     let change = ShardsChange::Balance {
         replicas: Some(replicas),
     };
@@ -32,7 +35,7 @@ pub async fn run(
     if report.placement.replicas != Some(replicas) {
         finish_upgrade(admin, &locked.layout.app_id).await;
         output::note(format_args!("placing each shard on {replicas} core nodes"));
-        report = commit(admin, &change, dir).await?;
+        report = place(&change).await?;
     }
     let report = shard_change::await_shards(admin, &change, report).await?;
     if let Some(pool) = pool.filter(|pool| report.placement.pools.values().all(|assigned| assigned != *pool))
@@ -42,23 +45,23 @@ pub async fn run(
             total: shard_change::message_shards(&report) + 1,
             pool: Some(pool.clone()),
         };
-        let plan = commit(admin, &change, dir).await?;
+        let plan = place(&change).await?;
         shard_change::outcome(&change, &shard_change::await_shards(admin, &change, plan).await?)?;
     }
     Ok(())
 }
 
 /// Repeats a change until the cluster accepts it.
-async fn commit(admin: &Admin, change: &ShardsChange, dir: &Path) -> Result<ShardsReport, Failure> {
+pub async fn commit<T>(
+    what: &str,
+    dir: &Path,
+    request: impl AsyncFn() -> Result<Result<T, PreconditionFailure>, Failure>,
+) -> Result<T, Failure> {
     let logs = dir.join("logs").display().to_string();
-    let mut failure = Failure::new(
-        "the shards could not be placed",
-        logs,
-        "check the logs in that directory",
-    );
+    let mut failure = Failure::new(what, logs, "check the logs in that directory");
     let committed = timeout(READY_TIMEOUT, async {
         loop {
-            match admin.change_shards(change, false).await? {
+            match request().await? {
                 Ok(report) => return Ok::<_, Failure>(report),
                 Err(blocker) => {
                     failure.why = Some(blocker.what);

@@ -342,7 +342,7 @@ fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
     let staging = data.join(RECOVERING);
     let has_data = store.exists() || staging.exists() && !staging.join(RESTORED).exists();
     match &args.copy {
-        Some(_) if has_data => Err(Failure::usage(
+        Some(_) if has_data && !args.dry_run => Err(Failure::usage(
             "this core node has data, which the backup would replace",
             data.display().to_string(),
             "first move away the directories whose names begin with `store`, or omit --copy to recover from the existing data",
