@@ -1,4 +1,4 @@
-"""Runs deploy/compose without a container engine, and checks that messages and files outlive `down` and `up`.
+"""Runs deploy/compose without a container engine, and checks that messages and files outlive a restart and a restore.
 
 The services are those of `docker-compose config`. Their networks are one bridge; limits and restarts are not applied.
 """
@@ -11,7 +11,7 @@ import re
 import shutil
 import socket
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from threading import Thread
 from typing import Any
@@ -19,8 +19,11 @@ from typing import Any
 from containers import ROOT, Container, Host, Mount, Network, Report, Spec, image, main, require, run, say, wait_for
 
 CHANNEL = "/v1/groups/archive/channels/notes"
+# A group that is deleted after the backup.
+SPAM = "/v1/groups/spam"
+CORES = ("core-1", "core-2", "core-3")
 # The private keys that each long-running service may see.
-KEYS = {f"core-{id}": "api.key core-1.key core-2.key core-3.key key" for id in (1, 2, 3)}
+KEYS = dict.fromkeys(CORES, "api.key core-1.key core-2.key core-3.key key")
 KEYS |= {"store": "key", "edge": "edge-1.key public.key"}
 
 
@@ -86,9 +89,12 @@ class Project:
 
         wait_for(f"{name}: {condition}", holds, 300)
 
-    def up(self) -> None:
+    def up(self, *only: str) -> None:
+        """`docker compose up --wait`, or `up --detach` for some services, whose dependencies must be among them."""
         needs = {name: it.get("depends_on", {}) for name, it in self.services.items() if "profiles" not in it}
         for name in graphlib.TopologicalSorter(needs).static_order():
+            if name in self.running or (only and name not in only):
+                continue
             for other, need in needs[name].items():
                 self.wait(other, need["condition"])
             say(f"starting {name}")
@@ -99,7 +105,7 @@ class Project:
                 outer = socket.socket(type=socket.SOCK_DGRAM if port["protocol"] == "udp" else socket.SOCK_STREAM)
                 outer.bind((port["host_ip"], int(port["published"])))
                 Thread(target=proxy, args=(outer, (network.address, port["target"]))).start()
-        for name, allowed in KEYS.items():
+        for name, allowed in () if only else KEYS.items():
             self.wait(name, "service_healthy")
             found = self.running[name][0].exec(["bash", "-O", "globstar", "-c", "basename -a /var/**/*key"]).stdout
             require(found.decode().split() == allowed.split(), f"{name} sees the keys {found!r}")
@@ -112,14 +118,17 @@ class Project:
             self.host.publish(name, network.address, [])
             network.close()
 
-    def throng(self, *args: str) -> str:
-        """`docker compose run --entrypoint throng ctl ARGS --cluster .`, or without arguments `run ctl`."""
-        spec = self.spec("ctl")
-        argv, spec.argv = ["throng", *args, "--cluster=."] if args else spec.argv, ["sleep", "infinity"]
-        spec.mounts.append(Mount(self.host.trace, "/trace", True))
-        done = self.host.start(self.host.network("ctl"), spec).exec(argv, seconds=300)
+    def run(self, name: str, argv: Sequence[str] = (), *mounts: Mount, stdin: bytes = b"") -> str:
+        """`docker compose run --no-deps NAME`. `argv` replaces both the entry point and the command."""
+        spec = self.spec(name)
+        argv, spec.argv = argv or spec.argv, ["sleep", "infinity"]
+        spec.mounts += mounts
+        done = self.host.start(self.host.network(name), spec).exec(argv, stdin, 300)
         require(done.returncode == 0, f"{argv} failed: {done.stdout[-1000:]!r} {done.stderr[-1000:]!r}")
         return done.stdout.decode()
+
+    def throng(self, *args: str) -> str:
+        return self.run("ctl", ["throng", *args, "--cluster=."], Mount(self.host.trace, "/trace", True))
 
     def messages(self) -> set[str]:
         listed = json.loads(self.throng("ctl", "api", "GET", "/v1/groups/community/channels"))["channels"]
@@ -143,7 +152,8 @@ class App:
         return json.loads(self.curl(self.file["server_api"] + path, *flags, *["-d", json.dumps(body)] * bool(body)))
 
     def download_and_chat(self, content: str) -> None:
-        url = self.api("GET", f"{CHANNEL}/messages/1-1/files")["files"][0]["url"]
+        place = next(it["place"] for it in self.api("GET", f"{CHANNEL}/messages")["messages"] if it["seq"] == 1)
+        url = self.api("GET", f"{CHANNEL}/messages/{place}/files")["files"][0]["url"]
         require(self.curl(url) == content, "the download differs from the upload")
         require("AccessDenied" in self.curl(url.partition("?")[0]), "the store serves an unsigned URL")
         self.curl(self.file["web_sockets"][0].replace("wss:", "https:"), "--fail")
@@ -168,6 +178,36 @@ def check_isolation(project: Project, app: App, key: str) -> None:
     for name, container in containers.items():
         found = container.exec(["bash", "-O", "globstar", "-c", "ls -d /var/lib/throng*/**/sunday"])
         require(bool(found.stdout) == (name == "ctl"), f"{name} sees these backups: {found.stdout!r}")
+
+
+def restore(project: Project, is_new_host: bool) -> None:
+    """The manual's steps. A new host has only the backup and the store's volume."""
+    volumes = project.host.dir / "volumes"
+    archive = subprocess.check_output(["tar", "--create", "--directory", volumes / "ctl", "monday"])
+    if is_new_host:
+        for volume in set(volumes.iterdir()) - {volumes / "store"}:
+            shutil.rmtree(volume)
+        project.run("setup")
+        project.run("ctl", ["tar", "--extract"], stdin=archive)
+    else:
+        for name in CORES:
+            project.run(name, ["mv", "-T", "core", "before-restore"])
+    project.run("ctl", ["throng", "ctl", "verify", "monday"])
+    recover = "ctl recover --config /etc/throng/core.toml --id 1 --copy /backups/monday".split()
+    for flag in ("--dry-run", "--others-are-lost"):
+        argv = [*project.services["core-1"]["entrypoint"], *recover, flag]
+        project.run("core-1", argv, Mount(volumes / "ctl", "/backups", True))
+    project.up("setup", "store", "core-1")
+    project.wait("core-1", "service_healthy")
+    project.up(*CORES)
+    project.run("adopt")
+    for method in ("GET", "DELETE"):
+        project.throng("ctl", "api", method, SPAM)
+    for id in (2, 3):
+        project.throng("ctl", "node", "add", str(id), f"--address=core-{id}:7101")
+    project.throng("ctl", "leaders", "spread")
+    project.up()
+    project.throng("ctl", "files", "claim")
 
 
 def check(host: Host, report: Report) -> None:
@@ -203,8 +243,22 @@ def check(host: Host, report: Report) -> None:
     kept = all(moved.file[key] == app.file[key] for key in ("app_secret", "api_key"))
     require(kept and all(path.read_bytes() == secret for path, secret in secrets.items()), "a secret has changed")
     project.throng("ctl", "files", "verify", "--origin=https://chat.example.com")
+    moved.api("PUT", SPAM, creator="ann")
     project.throng("ctl", "backup", "monday")
-    project.throng()
+    project.throng("ctl", "api", "DELETE", SPAM)
+    project.run("ctl")
+
+    for is_new_host, address in ((False, "127.0.0.2"), (True, "127.0.0.3")):
+        project.down()
+        # Another address each time, because the published ports are never closed.
+        project = Project(host, f"THRONG_HOST={address}")
+        restore(project, is_new_host)
+        # A restore changes the ids.
+        old, new = (sorted(json.loads(line)["ts"] for line in lines) for lines in (before, project.messages()))
+        require(old == new, f"the restored messages differ: {len(old)} were backed up, and {len(new)} are stored")
+        App(host, address).download_and_chat(content)
+        project.throng("ctl", "files", "verify")
+        project.run("ctl")
 
 
 if __name__ == "__main__":

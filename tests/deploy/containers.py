@@ -25,7 +25,7 @@ from typing import Any, NoReturn
 
 ROOT = Path(__file__).resolve().parents[2]
 # The image has only these programs and throng, so that a command which needs another one fails here too.
-PACKAGES = ["bash", "coreutils", "dash", "openssl"]
+PACKAGES = ["bash", "coreutils", "dash", "openssl", "tar"]
 HOSTS_BYTES = 32768
 STARTED = time.monotonic()
 Report = dict[str, Any]
