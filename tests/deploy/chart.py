@@ -337,9 +337,13 @@ def back_up_and_restore(release: Release, deploy: Callable[[dict[str, str], str]
         again = start_once(cluster, "again", job.spec, {}).container
         require(again.wait() == 2, f"a restore into a volume with data exited with {again.poll()}: {again.log()}")
         kubectl("delete", "pod", "again")
-    deploy({"restore.from": ""}, "passed: no core node runs")
+    deploy({"restore.from": "", "edge.stopped": "true"}, "passed: no core node runs")
     wait_for("the first node", lambda: any(pod.is_ready for pod in cluster.pods_of(CORE)))
     release.toolbox("sh", "/etc/throng/config/adopt.sh")
+    # Revocations need the Server API, and no client may connect before them.
+    release.ctl("api", "GET", "/v1/groups/replay-0")
+    require(not cluster.pods_of(EDGE), "an edge runs before the revocations can be repeated")
+    deploy({"edge.stopped": "false"}, "passed: the core pods keep")
     release.add(2, 3)
     release.settle()
 

@@ -58,6 +58,8 @@ core:
 
 edge:
   replicas: 2
+  # true runs no edge, but keeps the edges' addresses. It keeps clients out until a restore's revocations are repeated.
+  stopped: false
   # TOML that is added to gateway.toml, without `cluster`, `[tls]`, `[[nodes]]` and `[[edges]]`.
   config: ""
   # none: only clients inside Kubernetes. loadBalancer: a Service for each pod. hostPort: the ports of each pod's machine.

@@ -173,7 +173,7 @@ secret:
 {{/* What the specs of core nodes and edges share. It ends in the pod's spec. */}}
 {{- define "throng.statefulSet" -}}
 serviceName: {{ .root.Release.Name }}-{{ .role }}
-replicas: {{ ternary .of.replicas 0 (empty .root.Values.restore.from) }}
+replicas: {{ ternary .of.replicas 0 (empty (or .root.Values.restore.from .of.stopped)) }}
 # No core node is ready until all have started.
 podManagementPolicy: Parallel
 minReadySeconds: {{ ternary .minReadySeconds 5 (hasKey . "minReadySeconds") }}
