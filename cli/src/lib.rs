@@ -8,6 +8,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use throng_admin::token;
@@ -87,6 +88,10 @@ enum Command {
     Replay(Box<replay::ReplayArgs>),
 }
 
+/// Tokio gives work to its blocking threads in turn, so with its default of 10 s a little work keeps all the threads of a peak alive.
+/// Each has a heap of its own.
+const BLOCKING_THREAD_IDLE_MAX: Duration = Duration::from_millis(200);
+
 /// Parses the command line and runs it. A node first calls `tune_allocator`, because the binary chooses the allocator.
 pub fn run(commit: &'static str, tune_allocator: fn()) -> ExitCode {
     build::set_commit(commit);
@@ -108,7 +113,8 @@ pub fn run(commit: &'static str, tune_allocator: fn()) -> ExitCode {
         Ok(_) => tokio::runtime::Builder::new_multi_thread(),
         Err(failure) => return exit_code(Err(failure)),
     };
-    let runtime = match runtime.enable_all().build() {
+    runtime.enable_all().thread_keep_alive(BLOCKING_THREAD_IDLE_MAX);
+    let runtime = match runtime.build() {
         Ok(runtime) => runtime,
         Err(error) => {
             output::note(format_args!("error: cannot start the runtime: {error}"));

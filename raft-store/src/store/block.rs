@@ -7,7 +7,6 @@
 //! A block is addressed by its content. Its end is chosen by a hash of the key (content-defined chunking), so replicas that store the
 //! same records cut them into the same blocks, whenever they do it.
 
-use std::cell::RefCell;
 use std::io;
 
 use bytes::Bytes;
@@ -28,11 +27,6 @@ pub const BLOCK_BYTES_MAX: usize = 17 * 1024 * 1024;
 
 const VERSION: u8 = 1;
 const ZSTD_LEVEL: i32 = 3;
-
-thread_local! {
-    static COMPRESSOR: RefCell<Option<zstd::bulk::Compressor<'static>>> = const { RefCell::new(None) };
-    static DECOMPRESSOR: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
-}
 
 /// The first 128 bits of the SHA-256 of an uncompressed block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,7 +107,7 @@ impl Block {
         let is_one_frame = zstd::zstd_safe::find_frame_compressed_size(frame) == Ok(frame.len());
         let size = size.filter(|size| *size <= BLOCK_BYTES_MAX && is_one_frame);
         let size = size.ok_or_else(|| invalid("it is not one zstd frame of a valid size"))?;
-        let encoded = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(frame, size));
+        let encoded = zstd::bulk::decompress(frame, size);
         let mut block = Self {
             encoded: encoded.map_err(|error| invalid(&error.to_string()))?,
             ..Self::default()
@@ -188,14 +182,9 @@ impl Block {
 
     /// The zstd frame, with a checksum of its own.
     pub fn compress(&self) -> io::Result<Bytes> {
-        COMPRESSOR.with_borrow_mut(|slot| {
-            let zstd = match slot {
-                Some(zstd) => zstd,
-                None => slot.insert(zstd::bulk::Compressor::new(ZSTD_LEVEL)?),
-            };
-            zstd.include_checksum(true)?;
-            Ok(Bytes::copy_from_slice(&zstd.compress(&self.encoded)?))
-        })
+        let mut zstd = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
+        zstd.include_checksum(true)?;
+        Ok(Bytes::copy_from_slice(&zstd.compress(&self.encoded)?))
     }
 
     /// Hashes the block.
