@@ -82,8 +82,8 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let mut cluster = Deployment::start(&orders.old, &dir, vec![""; 3], String::new())?;
     cluster.start_edges([""; EDGES])?;
     let mut communities = [
-        Community::import(cluster.adopt("old")?, &trace, orders.seed).await?,
-        Community::import(cluster.adopt("new")?, &trace, orders.seed).await?,
+        Community::import(cluster.adopt("old")?, &trace, orders).await?,
+        Community::import(cluster.adopt("new")?, &trace, orders).await?,
     ];
     for (half, client) in [&orders.old, &orders.binary].into_iter().enumerate() {
         communities[half].start_replay(client, &trace, half, orders)?;

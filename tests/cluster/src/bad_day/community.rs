@@ -68,7 +68,7 @@ struct Played {
 
 impl Community {
     /// Imports the history, and starts a scroller at each edge.
-    pub async fn import(app: App, trace: &Trace, seed: u64) -> Result<Self> {
+    pub async fn import(app: App, trace: &Trace, orders: &Orders) -> Result<Self> {
         let ctl = app.ctl.clone();
         let file = ctl.cluster.join("history.jsonl");
         trace.write(&file, GROUP, usize::MAX, 1)?;
@@ -93,7 +93,8 @@ impl Community {
                 client,
                 History::clone(&history),
                 author.to_owned(),
-                seed + edge as u64,
+                orders.length,
+                orders.seed + edge as u64,
             ));
         }
         Ok(Self {

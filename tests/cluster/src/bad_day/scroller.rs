@@ -15,14 +15,21 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::community::{GROUP, sha256};
 use crate::audit::Line;
 
-const PACE: Duration = Duration::from_millis(500);
+/// The pages of a day, whatever its length.
+const PAGES: u32 = 7_200;
 const PAGE: usize = 50;
 
 /// The log of each channel after the import.
 pub(super) type History = Arc<BTreeMap<String, Vec<Line>>>;
 
 /// Returns only if a page is wrong or refused for good. The messages of `erased` may be empty.
-pub(super) async fn run(client: Client, history: History, erased: String, seed: u64) -> Result<()> {
+pub(super) async fn run(
+    client: Client,
+    history: History,
+    erased: String,
+    day: Duration,
+    seed: u64,
+) -> Result<()> {
     let (group, mut subscriptions) = (GroupId::new(GROUP)?, Vec::new());
     client.join(&group).await?;
     for channel in history.keys() {
@@ -32,14 +39,14 @@ pub(super) async fn run(client: Client, history: History, erased: String, seed: 
         subscriptions.push(async move { while live.recv().await.is_some() {} });
     }
     let follow = async { Ok(join_all(subscriptions).await) };
-    tokio::try_join!(follow, scroll(&client, &history, &erased, seed)).map(drop)
+    tokio::try_join!(follow, scroll(&client, &history, &erased, day / PAGES, seed)).map(drop)
 }
 
-async fn scroll(client: &Client, history: &History, erased: &str, seed: u64) -> Result<()> {
+async fn scroll(client: &Client, history: &History, erased: &str, pace: Duration, seed: u64) -> Result<()> {
     let pages = history
         .iter()
         .flat_map(|(channel, log)| log.chunks(PAGE).map(move |page| (channel, page)));
-    let (pages, mut random, mut pace) = (Vec::from_iter(pages), StdRng::seed_from_u64(seed), interval(PACE));
+    let (pages, mut random, mut pace) = (Vec::from_iter(pages), StdRng::seed_from_u64(seed), interval(pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
