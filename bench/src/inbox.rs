@@ -1,6 +1,6 @@
 //! `throng-bench inbox`: the costs of half-write diffusion, for a user with many direct chats and for the members of capped groups.
 //!
-//! It runs `throng up` and uses only the SDK, the Server API and the nodes' metrics. `docs/internals/performance.md` has the method.
+//! It runs `throng up` and uses only the SDK, the Server API and the nodes' metrics. `docs/develop/benchmarks.md` has the method.
 
 mod chats;
 mod groups;

@@ -1,6 +1,6 @@
 //! `throng-bench members`: imports a very large group into three core nodes, and checks its cost and that it works.
 //!
-//! docs/internals/large-group-benchmark.md describes the method.
+//! docs/develop/benchmarks.md describes the method.
 
 mod delivery;
 pub mod import;

@@ -23,7 +23,7 @@ const HELD_MAX_MS: f64 = 150.0;
 /// A quarter of a tick.
 const HELD_AFTER_QUIET_MAX_MS: f64 = 25.0;
 
-/// Our CPU time over each peer's in docs/internals/performance.md, for 20 messages/s of 256 bytes to 1,000 subscribers.
+/// Our recorded CPU time over each peer's, for 20 messages/s of 256 bytes to 1,000 subscribers.
 const DOCUMENTED_RATIOS: [(Kind, f64); 5] = [
     (Kind::Quinn, 0.72),
     (Kind::QuinnFewAcks, 1.03),
