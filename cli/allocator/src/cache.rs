@@ -6,10 +6,13 @@
 //!
 //! A cached block keeps its whole page resident, and the blocks that a burst leaves behind are spread over thousands of pages. So
 //! [`expire`] makes each thread empty its cache.
+//!
+//! For the same reason, medium blocks come from the system's allocator. mimalloc has pages of up to 512 KiB for each of their sizes and
+//! each thread, whereas the C library can return every free 4 KiB between its blocks.
 
 #![expect(unsafe_code, reason = "an allocator is unsafe by its interface")]
 
-use std::alloc::{GlobalAlloc, Layout};
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -27,6 +30,9 @@ const CLASS_BLOCKS_MAX: usize = 128;
 
 /// The most bytes of one size that a thread keeps, which bounds its cache to 2 MiB.
 const CLASS_BYTES_MAX: usize = 32 * 1024;
+
+/// The largest medium block. mimalloc gives each larger one a page of its own.
+const MEDIUM_BYTES_MAX: usize = 80 * 1024;
 
 /// The number of calls of [`expire`].
 static EPOCH: AtomicUsize = AtomicUsize::new(0);
@@ -66,6 +72,11 @@ pub(crate) fn expire() {
 fn class_of(layout: Layout) -> Option<usize> {
     let class = layout.size().wrapping_sub(1) / STEP;
     (class < CLASSES && layout.align() <= STEP).then_some(class)
+}
+
+#[inline]
+fn is_medium(layout: Layout) -> bool {
+    (CLASSES * STEP + 1..=MEDIUM_BYTES_MAX).contains(&layout.size())
 }
 
 #[inline]
@@ -129,8 +140,8 @@ impl Drop for Cache {
     }
 }
 
-// SAFETY: every block comes from mimalloc, with a layout that covers the requested one, and is either in use or in one thread's cache.
-// mimalloc frees a block on any thread. A thread whose cache has been dropped uses mimalloc directly.
+// SAFETY: the requested size alone selects a block's allocator. Its layout there covers the requested one, and it is either in use or in
+// one thread's cache. Both allocators free a block on any thread. A thread whose cache has been dropped uses mimalloc directly.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -139,7 +150,12 @@ unsafe impl GlobalAlloc for Allocator {
         cached.unwrap_or_else(|| {
             let _ = CACHE.try_with(Cache::clear_if_expired);
             // SAFETY: neither layout is empty.
-            unsafe { MiMalloc.alloc(class.map_or(layout, layout_of)) }
+            unsafe {
+                match is_medium(layout) {
+                    true => System.alloc(layout),
+                    false => MiMalloc.alloc(class.map_or(layout, layout_of)),
+                }
+            }
         })
     }
 
@@ -148,7 +164,10 @@ unsafe impl GlobalAlloc for Allocator {
         let class = class_of(layout);
         // SAFETY: the caller gives up a block that was allocated for this layout, and so has its class.
         unsafe {
-            if !class.is_some_and(|class| CACHE.try_with(|cache| cache.push(class, block)) == Ok(true)) {
+            if is_medium(layout) {
+                System.dealloc(block, layout);
+            } else if !class.is_some_and(|class| CACHE.try_with(|cache| cache.push(class, block)) == Ok(true))
+            {
                 MiMalloc.dealloc(block, class.map_or(layout, layout_of));
             }
         }
@@ -157,7 +176,12 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: neither layout is empty.
-        unsafe { MiMalloc.alloc_zeroed(class_of(layout).map_or(layout, layout_of)) }
+        unsafe {
+            match is_medium(layout) {
+                true => System.alloc_zeroed(layout),
+                false => MiMalloc.alloc_zeroed(class_of(layout).map_or(layout, layout_of)),
+            }
+        }
     }
 
     #[inline]
@@ -167,8 +191,13 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             let new_layout = Layout::from_size_align_unchecked(size, layout.align());
             match (class_of(layout), class_of(new_layout)) {
-                (None, None) => MiMalloc.realloc(block, layout, size),
-                (old, new) if old == new => block,
+                (None, None) if is_medium(layout) && is_medium(new_layout) => {
+                    System.realloc(block, layout, size)
+                }
+                (None, None) if !is_medium(layout) && !is_medium(new_layout) => {
+                    MiMalloc.realloc(block, layout, size)
+                }
+                (Some(old), Some(new)) if old == new => block,
                 _ => {
                     let moved = self.alloc(new_layout);
                     if !moved.is_null() {
@@ -212,7 +241,7 @@ mod tests {
         struct Aligned(u8);
 
         let filled = |size: usize| (0..size).map(move |at| (at + size) as u8);
-        let sizes = 1..CLASSES * STEP + 3 * STEP;
+        let sizes = (1..CLASSES * STEP + 3 * STEP).chain(MEDIUM_BYTES_MAX..MEDIUM_BYTES_MAX + 3);
         let grown = |size| {
             let mut bytes = Vec::new();
             for byte in filled(size) {

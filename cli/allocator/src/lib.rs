@@ -5,6 +5,8 @@
 mod cache;
 #[cfg(target_os = "linux")]
 mod code_pages;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod glibc;
 
 use std::ffi::c_long;
 use std::thread;
@@ -15,22 +17,18 @@ pub use cache::Allocator;
 /// Several times mimalloc's own purge delay, so that a busy node takes few additional page faults.
 const PURGE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// One small page of mimalloc. Where the kernel has huge pages its default is 2 MiB, and few ranges of that size are ever free.
-const PURGE_KIB_MIN: c_long = 64;
+/// The smallest range that mimalloc returns. Where the kernel has huge pages its default is 2 MiB, and few ranges of that size are ever free.
+const PURGE_KIB_MIN: c_long = 16;
 
 /// How long a new process may take transparent huge pages: the time in which a node starts its shards and connects to its peers.
 const HUGE_PAGES_TIME: Duration = Duration::from_secs(2);
-
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(unsafe_code, reason = "a function of glibc, which has no preconditions")]
-unsafe extern "C" {
-    safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
-}
 
 /// Sets up huge pages, and keeps the resident memory of a long-running process close to its live heap. A failure costs only memory
 /// or speed.
 pub fn tune() {
     mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_min_size, PURGE_KIB_MIN);
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    glibc::tune();
     let purger = thread::Builder::new().name("throng-purge".to_owned()).spawn(|| {
         // `collect` does nothing on a thread that has never allocated.
         drop(std::hint::black_box(Box::new(0_u8)));
@@ -48,9 +46,8 @@ pub fn tune() {
             thread::sleep(PURGE_INTERVAL);
             cache::expire();
             mimalloc::collect(true);
-            // LMDB, SQLite and zstd use the C library's heap, which by itself shrinks only at its end.
             #[cfg(all(target_os = "linux", target_env = "gnu"))]
-            malloc_trim(0);
+            glibc::purge();
         }
     });
     if let Err(error) = purger {

@@ -26,8 +26,8 @@ const UNSAFE_IN: &[(&str, &str)] = &[
         "an allocator is unsafe by its interface",
     ),
     (
-        "cli/allocator/src/lib.rs",
-        "rustix does not have glibc's `malloc_trim`",
+        "cli/allocator/src/glibc.rs",
+        "rustix does not have glibc's `mallopt` and `malloc_trim`",
     ),
     (
         "raft-store/src/lmdb/page_pool.rs",
