@@ -138,7 +138,10 @@ async fn a_late_refusal_of_the_only_attempt_leaves_no_doubt() {
         held.reached().await;
         let before = failures().await;
         in_time("the timeout of the attempt", async {
-            while failures().await <= before {}
+            let mut polls = tokio::time::interval(Duration::from_millis(20));
+            while failures().await <= before {
+                polls.tick().await;
+            }
         })
         .await;
         held.release();

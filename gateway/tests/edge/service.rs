@@ -144,8 +144,9 @@ async fn an_edge_whose_known_core_nodes_are_gone_falls_back_to_the_configured_on
     };
     *edge.core.map.lock() = gone;
     let silent = "throng_gateway_core_reached{core=\"core-9\"} 0";
-    let begun = Instant::now();
+    let (begun, mut polls) = (Instant::now(), tokio::time::interval(Duration::from_millis(200)));
     while !edge.metrics().await.lines().any(|line| line == silent) {
+        polls.tick().await;
         assert!(begun.elapsed() < Duration::from_secs(30), "it reads no new map");
     }
     *edge.core.map.lock() = next;

@@ -55,7 +55,7 @@ impl Model {
 
 #[test]
 fn a_crash_after_any_batch_recovers_exactly_the_durable_writes() {
-    for seed in 0..run::SEEDS {
+    for seed in 0..throng_tools::cases(run::SEEDS).into() {
         println!("seed {seed}");
         let host = crate::support::simulated();
         let recorded = host.block_on(run::record(seed));

@@ -13,7 +13,7 @@ use throng_raft_store::{Batch, HeedStore, OpenError, Store as _, Table, record};
 use crate::support::MAP;
 
 /// The number of bit flips: just enough to hit each kind of page often.
-const FLIPS: usize = 300;
+const FLIPS: u32 = 300;
 
 const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
 
@@ -75,7 +75,8 @@ async fn a_bit_flip_is_detected_or_harmless() {
         .map(|(number, _)| number)
         .collect();
     let (mut refused, mut harmless) = (0, 0);
-    for flip in 0..FLIPS {
+    let flips = throng_tools::cases(FLIPS);
+    for flip in 0..flips {
         let at = match flip % 2 {
             0 => random.random_range(0..bytes.len()),
             _ => {
@@ -116,7 +117,7 @@ async fn a_bit_flip_is_detected_or_harmless() {
         assert!(kept == expected, "{place}");
     }
     assert!(
-        refused > FLIPS / 4 && harmless > 0,
+        refused > flips / 4 && harmless > 0,
         "{refused} refused, {harmless} harmless"
     );
 }
@@ -131,8 +132,8 @@ async fn random_corruption_never_crashes_the_integrity_check() {
         fs::read(&path).unwrap(),
         File::options().write(true).open(&path).unwrap(),
     );
-    let mut refused = 0;
-    for _ in 0..300 {
+    let (mut refused, cases) = (0, throng_tools::cases(300));
+    for _ in 0..cases {
         let at = random.random_range(0..bytes.len() / 64) * 64;
         let mut anything = [0; 64];
         random.fill(&mut anything[..]);
@@ -144,7 +145,7 @@ async fn random_corruption_never_crashes_the_integrity_check() {
         }
         file.write_all_at(&bytes[at..at + 64], at as u64).unwrap();
     }
-    assert!(refused > 100, "{refused}");
+    assert!(refused > cases / 3, "{refused}");
 }
 
 #[tokio::test]

@@ -416,7 +416,7 @@ async fn crash_and_write(seed: u64) {
 
 #[test]
 fn replicas_whose_disks_crash_lose_nothing_that_was_acked() {
-    for seed in 0..20 {
+    for seed in 0..throng_tools::cases(20).into() {
         println!("seed {seed}");
         simulated().block_on(crash_and_write(seed));
     }

@@ -335,7 +335,8 @@ async fn a_bit_flip_in_the_wal_is_detected_or_harmless() {
     }
     kill(store);
     let (mut refused, mut harmless) = (0, 0);
-    for flip in 0..400 {
+    let flips = throng_tools::cases(400) as usize;
+    for flip in 0..flips {
         copy(&whole, &flipped);
         let path = flipped.join(FILES[flip % 3]);
         let bytes = fs::read(&path).unwrap();
@@ -361,7 +362,7 @@ async fn a_bit_flip_in_the_wal_is_detected_or_harmless() {
         }
     }
     assert!(
-        refused > 50 && harmless > 50,
+        refused > flips / 8 && harmless > flips / 8,
         "{refused} refused, {harmless} harmless"
     );
 }

@@ -1,5 +1,6 @@
 //! Runs every lint of this package on the checkout.
 use std::process::Command;
+use std::sync::LazyLock;
 
 use throng_tidy::{
     Finding, Tree, clauses, dependencies, domain_types, frozen, golden, layers, length, licences, links,
@@ -14,13 +15,13 @@ fn dependencies_point_one_way() {
 
 #[test]
 fn lower_layers_import_no_higher_ones() {
-    none(layers::findings(&files()));
+    none(layers::findings(files()));
 }
 
 #[test]
 fn third_party_crates_stay_in_their_packages() {
     none(third_party::in_manifests(&packages()));
-    none(third_party::in_sources(&files()));
+    none(third_party::in_sources(files()));
 }
 
 #[test]
@@ -31,33 +32,33 @@ fn manifests_inherit_from_the_workspace() {
 #[test]
 fn pure_packages_are_pure() {
     none(purity::in_manifests(&packages()));
-    none(purity::in_sources(&files()));
+    none(purity::in_sources(files()));
 }
 
 #[test]
 fn domain_types_are_separate_from_their_encodings() {
-    none(domain_types::findings(&files()));
+    none(domain_types::findings(files()));
 }
 
 #[test]
 fn sdk_types_are_frozen_or_can_grow() {
-    none(frozen::findings(&files()).unwrap());
+    none(frozen::findings(files()).unwrap());
 }
 
 #[test]
 fn released_golden_files_are_unchanged() {
-    none(golden::findings(&files()));
+    none(golden::findings(files()));
 }
 
 #[test]
 fn every_sdk_has_a_method_for_every_frame() {
-    none(parity::findings(&files()).unwrap());
+    none(parity::findings(files()).unwrap());
 }
 
 #[test]
 fn the_sdk_feature_table_is_current() {
     let files = files();
-    let page = parity::page(&files).unwrap();
+    let page = parity::page(files).unwrap();
     if std::env::var_os("THRONG_WRITE_FEATURES").is_some() {
         return std::fs::write(tree::root().join(parity::PAGE), page).unwrap();
     }
@@ -69,7 +70,7 @@ fn the_sdk_feature_table_is_current() {
 
 #[test]
 fn every_package_has_the_version_of_the_workspace() {
-    for file in version::corrected(&files(), env!("CARGO_PKG_VERSION")).unwrap() {
+    for file in version::corrected(files(), env!("CARGO_PKG_VERSION")).unwrap() {
         assert!(
             std::env::var_os("THRONG_WRITE_VERSION").is_some(),
             "{} has another version: run THRONG_WRITE_VERSION=1 cargo test-package throng-tidy version",
@@ -81,64 +82,64 @@ fn every_package_has_the_version_of_the_workspace() {
 
 #[test]
 fn nothing_installs_throng_from_a_public_host() {
-    none(unpublished::findings(&files()));
+    none(unpublished::findings(files()));
 }
 
 #[test]
 fn files_are_short_enough() {
     let files = files();
-    for long in length::too_long(&files, length::LINES_AIM) {
+    for long in length::too_long(files, length::LINES_AIM) {
         println!("note: {long}");
     }
-    none(length::too_long(&files, length::LINES_MAX));
+    none(length::too_long(files, length::LINES_MAX));
 }
 
 #[test]
 fn sources_have_module_docs_and_no_banned_constructs() {
     let files = files();
-    none(source::findings(&files));
-    none(source::stale(&files));
+    none(source::findings(files));
+    none(source::stale(files));
 }
 
 #[test]
 fn tests_do_not_sleep() {
-    none(waits::findings(&files()));
+    none(waits::findings(files()));
 }
 
 #[test]
 fn no_file_has_a_machine_specific_path_or_registry() {
-    none(portability::findings(&files()));
+    none(portability::findings(files()));
 }
 
 #[test]
 fn injected_bugs_are_documented_and_run() {
-    none(planted::findings(&files()));
-    none(planted::never_run(&files()));
+    none(planted::findings(files()));
+    none(planted::never_run(files()));
 }
 
 #[test]
 fn the_architecture_names_every_package() {
-    none(map::findings(&files(), &packages()));
+    none(map::findings(files(), &packages()));
 }
 
 #[test]
 fn links_resolve_and_named_pages_exist() {
-    none(links::findings(&files()));
+    none(links::findings(files()));
 }
 
 #[test]
 fn documented_metrics_exist() {
-    none(metrics::findings(&files()));
+    none(metrics::findings(files()));
 }
 
 #[test]
 fn every_must_has_a_positive_and_a_negative_test() {
-    none(clauses::findings(&files()).unwrap());
+    none(clauses::findings(files()).unwrap());
 }
 
 #[test]
 fn the_specification_is_self_contained_and_readable() {
-    none(spec::findings(&files()).unwrap());
+    none(spec::findings(files()).unwrap());
 }
 
 #[test]
@@ -181,7 +182,7 @@ fn every_test_target_has_a_tier() {
     let files = files();
     let table = files.text(tiers::TABLE).expect("the table of tiers exists");
     none(tiers::findings(table, &metadata).unwrap());
-    none(tiers::never_run(table, &files, &packages()).unwrap());
+    none(tiers::never_run(table, files, &packages()).unwrap());
 }
 
 #[test]
@@ -198,12 +199,13 @@ fn the_sdk_library_is_built_without_the_server_half_of_the_transport() {
     assert_eq!(transport, Some("throng_transport []"));
 }
 
-fn files() -> Tree {
-    Tree::read().expect("the checkout is readable")
+fn files() -> &'static Tree {
+    static FILES: LazyLock<Tree> = LazyLock::new(|| Tree::read().expect("the checkout is readable"));
+    &FILES
 }
 
 fn packages() -> Vec<manifest::Manifest> {
-    manifest::packages(&files()).expect("manifests are TOML")
+    manifest::packages(files()).expect("manifests are TOML")
 }
 
 fn command(command: &mut Command) -> String {

@@ -303,6 +303,13 @@ mod tests {
         found
     }
 
+    /// As many of [`VALUES`] as this profile has time for.
+    fn values() -> impl Iterator<Item = &'static str> {
+        VALUES
+            .into_iter()
+            .take(throng_tools::cases(VALUES.len() as u32) as usize)
+    }
+
     /// Whether an error may be about another setting, which depends on this one.
     fn has_dependents(table: &str, key: &str) -> bool {
         table == "timings" || ["id", "region", "memory_bytes"].contains(&key)
@@ -314,7 +321,7 @@ mod tests {
             let text = with_all_settings(example);
             assert_eq!(validate(example, text.as_bytes(), &Overlay::default()), Ok(()));
             for (index, table, key) in settings(&text) {
-                for value in VALUES {
+                for value in values() {
                     let mut lines = text.lines().collect::<Vec<_>>();
                     let setting = format!("{key} = {value}");
                     lines[index] = &setting;
@@ -341,7 +348,7 @@ mod tests {
                 let path = format!("{table}.{key}");
                 let path = path.trim_start_matches('.');
                 let name = path.replace('.', "_").to_uppercase();
-                for value in VALUES {
+                for value in values() {
                     let (name, overlay) = variable(example, &name, value.trim_matches('"'));
                     if let Err(failure) = validate(example, text.as_bytes(), &overlay) {
                         let is_named = failure.what.contains(path) && failure.place.ends_with(&name);

@@ -266,7 +266,7 @@ fn sequences_of_damaged_commands_violate_no_assertion_at_any_level() {
     let (mut random, mut applied) = (Random(3), 0);
     for number in 1..=ClusterVersion::NEWEST.number() {
         let level = ClusterVersion::new(number).expect("a known level");
-        for _ in 0..20 {
+        for _ in 0..throng_tools::cases(20) {
             let mut shards = shards_at(level);
             for _ in 0..500 {
                 let mut bytes = valid[random.below(valid.len())].encode(level).to_vec();
@@ -286,8 +286,8 @@ fn sequences_of_damaged_commands_violate_no_assertion_at_any_level() {
 fn damaged_records_cause_record_errors_or_decode_but_never_panic() {
     let (shards, mut random) = (shards(), Random(2));
     let commands = commands();
-    let mut errors = 0;
-    for _ in 0..3_000 {
+    let (mut errors, cases) = (0, throng_tools::cases(3_000));
+    for _ in 0..cases {
         for shard in &shards {
             let mut damaged = shard.clone();
             let place = random.below(damaged.records.len());
@@ -304,7 +304,7 @@ fn damaged_records_cause_record_errors_or_decode_but_never_panic() {
             read_everything(&damaged);
         }
     }
-    assert!(errors > 1_000, "{errors}");
+    assert!(errors > cases / 3, "{errors}");
 }
 
 /// Runs a wide range of queries and ignores their results.

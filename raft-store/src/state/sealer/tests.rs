@@ -175,7 +175,7 @@ fn segments_contain(disk: &SimDisk, text: &str) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn reads_equal_a_map_while_changes_race_with_steps_that_may_be_cancelled() {
-    for seed in 0..20 {
+    for seed in 0..throng_tools::cases(20).into() {
         let (disk, mut random) = (SimDisk::new(seed), Random::new(seed));
         let mut rig = Rig::simulated(&disk).await;
         for round in 0..60 {

@@ -21,7 +21,7 @@ use throng_raft_store::types::{Entry, LogId, Snapshot, Vote, log_id};
 use throng_raft_store::{NodeStore, Shard, SimDisk, TypeConfig};
 use throng_state::testing::MapView;
 
-pub const SEEDS: u64 = 3;
+pub const SEEDS: u32 = 3;
 const STEPS: usize = 900;
 
 /// The minimum number of batches, and so of crash points, for a meaningful run.

@@ -153,7 +153,7 @@ const QUEUES: (usize, FailureKind) = (10_000, FailureKind::Timeout);
 #[tokio::test(start_paused = true)]
 async fn five_times_a_hooks_capacity_is_reviewed_at_nearly_that_capacity() {
     let mut misses = Vec::new();
-    for case @ (nodes, groups, workers, service_ms, room) in [
+    let cases = [
         (1, 1, 4, 100, QUEUES),
         (1, 200, 4, 100, QUEUES),
         (3, 1, 4, 100, QUEUES),
@@ -163,7 +163,9 @@ async fn five_times_a_hooks_capacity_is_reviewed_at_nearly_that_capacity() {
         (1, 1, 4, 100, (8, FailureKind::Busy)),
         (1, 1, 4, 100, (8, FailureKind::Timeout)),
         (1, 1, 4, 100, (8, FailureKind::Unreachable)),
-    ] {
+    ];
+    let count = throng_tools::cases(cases.len() as u32) as usize;
+    for case @ (nodes, groups, workers, service_ms, room) in cases.into_iter().take(count) {
         let (nodes, began) = (Nodes::new(nodes, workers, service_ms, room), Instant::now());
         let (unreviewed, _) = nodes
             .offer(5 * workers * 1_000 / service_ms, "town", groups)
