@@ -16,7 +16,6 @@ mod driver;
 mod link;
 mod probe_budget;
 mod ready;
-mod slab;
 mod steering;
 #[cfg(test)]
 mod test_server;
@@ -36,9 +35,8 @@ use quinn_proto::{ConnectionHandle, Endpoint, Incoming, ServerConfig, Transmit};
 use accept_queue::AcceptQueue;
 use backlog::Backlog;
 pub(crate) use carrier::WorkerCarrier;
-use connection::{Connection, State};
+use connection::Connection;
 use ready::Ready;
-use slab::Slab;
 pub use steering::ForwardCounts;
 pub(crate) use steering::Router;
 #[cfg(test)]
@@ -84,7 +82,6 @@ struct Core {
     endpoint: Endpoint,
     /// Indexed by `ConnectionHandle`.
     connections: Vec<Option<Arc<Connection>>>,
-    states: Slab<State>,
     open: usize,
     port: Arc<PortCounts>,
     configs: Configs,
@@ -110,7 +107,6 @@ impl Core {
         Self {
             endpoint,
             connections: Vec::new(),
-            states: Slab::default(),
             open: 0,
             port,
             configs,

@@ -225,8 +225,7 @@ impl Shared {
         crate::ack_frequency::WORKER_CONNECTIONS.set(core.open);
         match core.endpoint.accept(incoming, now, &mut content, None) {
             Ok((key, quic)) => {
-                let connection =
-                    Connection::new(key, quic, bytes_received, Arc::clone(&self.ready), &core.states);
+                let connection = Connection::new(key, quic, bytes_received, Arc::clone(&self.ready));
                 core.insert(key, Arc::clone(&connection));
                 if let Some((code, reason)) = core.closed.clone() {
                     connection.close(now, code, reason);

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::MappedMutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 use quinn_proto::{
     ConnectionError, ConnectionHandle, Dir, Endpoint, Event, FinishError, ReadableError, StreamEvent,
     StreamId, Transmit, VarInt,
@@ -19,7 +19,6 @@ use quinn_proto::{
 use super::batch::Batch;
 use super::browser;
 use super::ready::Ready;
-use super::slab::{Slab, Slot};
 use super::wakers::{Wait, Wakers};
 use crate::amplification::{AmplificationLimit, validation};
 use crate::link::{LinkClosed, ReadError, WriteError};
@@ -34,7 +33,7 @@ const SMALL_DATAGRAM_BYTES: usize = 600;
 
 pub(super) struct Connection {
     pub key: ConnectionHandle,
-    state: Slot<State>,
+    state: Mutex<State>,
     /// Whether the connection is in the ready queue.
     queued: AtomicBool,
     ready: Arc<Ready>,
@@ -80,13 +79,12 @@ impl Connection {
         quic: quinn_proto::Connection,
         bytes_received: Option<usize>,
         ready: Arc<Ready>,
-        states: &Slab<State>,
     ) -> Arc<Self> {
         // Add the datagrams that were buffered before the accept, which quinn-proto has counted.
         let bytes_received = bytes_received.map(|first| first as u64 + quic.stats().udp_rx.bytes);
         Arc::new(Self {
             key,
-            state: states.insert(State {
+            state: Mutex::new(State {
                 quic,
                 wakers: Wakers::default(),
                 connected: false,
@@ -102,7 +100,7 @@ impl Connection {
         })
     }
 
-    pub fn state(&self) -> MappedMutexGuard<'_, State> {
+    pub fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
@@ -283,7 +281,7 @@ impl Handle {
         Self(connection)
     }
 
-    pub fn state(&self) -> MappedMutexGuard<'_, State> {
+    pub fn state(&self) -> MutexGuard<'_, State> {
         self.0.state()
     }
 

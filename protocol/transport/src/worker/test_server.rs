@@ -52,13 +52,7 @@ impl TestServer {
                 let accepted = self.endpoint.accept(incoming, now, &mut answer, None);
                 let (key, quic) = accepted.map_err(|error| error.cause).unwrap();
                 let bytes_received = (!self.validated).then_some(data.len());
-                let connection = Connection::new(
-                    key,
-                    quic,
-                    bytes_received,
-                    Arc::clone(&self.ready),
-                    &super::Slab::default(),
-                );
+                let connection = Connection::new(key, quic, bytes_received, Arc::clone(&self.ready));
                 connection.schedule();
                 let handle = Handle::new(Arc::clone(&connection));
                 self.client = Some((connection, handle));
