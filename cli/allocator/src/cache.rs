@@ -1,13 +1,13 @@
 //! A per-thread cache of small blocks in front of mimalloc.
 //!
-//! mimalloc hands out every free block of a 64 KiB page before it reuses one. After a burst has filled its pages, a node therefore
+//! mimalloc hands out every free block of a page before it reuses one. After a burst has filled its pages, a node therefore
 //! cycles through more memory than a core's cache holds, and the first write to a new block is the hottest instruction of the write path.
 //! This cache reuses the most recently freed block instead.
 //!
 //! A cached block keeps its whole page resident, and the blocks that a burst leaves behind are spread over thousands of pages. So
 //! [`expire`] makes each thread empty its cache.
 //!
-//! For the same reason, medium blocks come from the system's allocator. mimalloc has pages of up to 512 KiB for each of their sizes and
+//! For the same reason, medium blocks come from the system's allocator. mimalloc has large pages for each of their sizes and
 //! each thread, whereas the C library can return every free 4 KiB between its blocks.
 
 #![expect(unsafe_code, reason = "an allocator is unsafe by its interface")]

@@ -19,7 +19,7 @@ use crate::store::keys::MapKey;
 /// channels.
 const GENERATION_RECORDS_MAX: usize = 3_584;
 
-/// The time after which a generation ends even if it is not full, so that the records of a peak do not stay resident.
+/// The time after which the next write ends a generation that is not full, so that the records of a peak do not stay resident.
 pub(crate) const GENERATION_TIME: Duration = Duration::from_secs(30);
 
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
