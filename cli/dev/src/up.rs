@@ -300,7 +300,14 @@ impl System {
         tokio::select! {
             ready = self.await_ready(locked) => ready?,
             admin = restored::detect(&file) => {
-                restored::add_nodes(&admin, &file, locked).await?;
+                let mut added = std::pin::pin!(restored::add_nodes(&admin, &file, locked));
+                // A node that dies meanwhile ends the start.
+                loop {
+                    tokio::select! {
+                        added = &mut added => break added?,
+                        stepped = self.step(locked) => drop(stepped?),
+                    }
+                }
                 self.await_ready(locked).await?;
             }
         }
