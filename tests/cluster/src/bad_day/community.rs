@@ -154,8 +154,10 @@ impl Community {
         let replayed = serde_json::from_str(&output).unwrap_or(Value::String(output));
         report.note(&format!("{app}_clients"), replayed);
         if !status.success() {
+            let log = fs::read_to_string(self.ctl.cluster.join("replay.log"))?;
+            let error = log.rfind("error: ").map_or("", |at| &log[at..]);
             report.check(Err(anyhow!(
-                "the replay of the {app} clients has ended with {status}"
+                "the replay of the {app} clients has ended with {status}: {error}"
             )));
         }
         Ok(())
