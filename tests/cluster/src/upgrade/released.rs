@@ -183,12 +183,23 @@ pub fn cargo(command: &str, manifest: &Path, target: &Path) -> Command {
     let mut cargo = Command::new(program);
     cargo.arg(command).arg("--manifest-path").arg(manifest);
     cargo.arg("--target-dir").arg(target);
+    // It would inherit this from our `.cargo/config.toml`, and an older mimalloc then cannot reserve its arenas.
+    cargo.env("CFLAGS_x86_64_unknown_linux_gnu", "");
     cargo
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_release_is_built_without_our_c_flags() {
+        let config = std::fs::read_to_string(repository().join(".cargo/config.toml")).unwrap();
+        let names = config.lines().filter_map(|line| Some(line.split_once(" = ")?.0));
+        let ours = Vec::from_iter(names.filter(|name| name.contains("CFLAGS")));
+        let command = cargo("build", Path::new("Cargo.toml"), Path::new("target"));
+        assert_eq!(Vec::from_iter(command.get_envs().map(|(name, _)| name)), ours);
+    }
 
     #[test]
     fn the_releases_are_those_that_contributing_lists() {
