@@ -20,7 +20,12 @@ type Authority = CertifiedIssuer<'static, KeyPair>;
     reason = "ring is the one provider, although it has no post-quantum key exchange"
 )]
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
+    Arc::new(CryptoProvider {
+        // rustls would prefer P-384, which is several times slower.
+        kx_groups: vec![X25519, SECP256R1],
+        ..rustls::crypto::ring::default_provider()
+    })
 }
 
 static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| authority().expect("the parameters are valid"));

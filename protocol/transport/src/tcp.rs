@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use parking_lot::RwLock;
-use rustls::RootCertStore;
+use rustls::server::Acceptor;
+use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use crate::host_verifier;
 use crate::in_use::Certificate;
@@ -26,7 +27,9 @@ const ALPN: &[u8] = b"http/1.1";
 /// A server's certificate for TLS over TCP.
 #[derive(Clone)]
 pub struct TcpTls {
-    acceptor: TlsAcceptor,
+    config: Arc<ServerConfig>,
+    /// For clients that have none of the faster key exchanges.
+    with_p384: Arc<ServerConfig>,
     certificate: Certificate,
 }
 
@@ -40,9 +43,10 @@ impl TcpTls {
     /// Loads a certificate chain and its key from PEM files.
     pub fn load(cert: &Path, key: &Path) -> Result<Self, TlsError> {
         let identity = Identity::load(cert, key)?;
-        let config = tls::tcp_config(&identity, &[ALPN])?;
+        let config = |provider| tls::tcp_config(provider, &identity, &[ALPN]).map(Arc::new);
         Ok(Self {
-            acceptor: TlsAcceptor::from(Arc::new(config)),
+            config: config(tls::provider())?,
+            with_p384: config(tls::with_p384(tls::ring_provider()))?,
             certificate: identity.certificate(),
         })
     }
@@ -53,7 +57,14 @@ impl TcpTls {
 
     /// Performs the server side of a TLS handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TcpLink> {
-        let stream = self.acceptor.accept(stream).await?;
+        let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let offered = handshake.client_hello().named_groups().unwrap_or_default();
+        let fast = &self.config.crypto_provider().kx_groups;
+        let config = match fast.iter().any(|group| offered.contains(&group.name())) {
+            true => &self.config,
+            false => &self.with_p384,
+        };
+        let stream = handshake.into_stream(Arc::clone(config)).await?;
         Ok(TcpLink(Box::new(stream.into())))
     }
 }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{CryptoProvider, KeyProvider};
 use rustls::sign::SigningKey;
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
@@ -235,12 +236,23 @@ fn any_client_builder(provider: Arc<CryptoProvider>, versions: Versions) -> Resu
     reason = "ring is the one provider, although it has no post-quantum key exchange"
 )]
 pub fn ring_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    CryptoProvider {
+        // A rustls server that has P-384 demands it from every client that has it too, whatever their order. That costs a round trip,
+        // and several times the CPU time of the whole handshake.
+        kx_groups: vec![X25519, SECP256R1],
+        ..rustls::crypto::ring::default_provider()
+    }
+}
+
+/// Adds the key exchange for peers that accept no other.
+pub(crate) fn with_p384(mut provider: CryptoProvider) -> Arc<CryptoProvider> {
+    provider.kx_groups.push(SECP384R1);
+    Arc::new(provider)
 }
 
 /// The provider for clients without a certificate. It has no signing code, which keeps the library for phones small.
 pub(crate) fn keyless() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
+    with_p384(CryptoProvider {
         key_provider: &Keyless,
         ..ring_provider()
     })

@@ -448,7 +448,7 @@ mod tests {
         let identity = Identity::load(&leaf.cert, &leaf.key).unwrap();
         let crypto = Arc::new(tls::server_config(&identity, &[ALPN]).unwrap());
         let mut server = crypto.begin(&parameters()).unwrap();
-        let mut config = rustls::ClientConfig::builder_with_provider(tls::provider())
+        let mut config = rustls::ClientConfig::builder_with_provider(tls::keyless())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(tls::load_roots(&leaf.ca).unwrap())
@@ -486,6 +486,11 @@ mod tests {
             }
         }
         assert_eq!(notifications, 1, "handshake data is announced once");
+        assert_eq!(
+            client.handshake_kind(),
+            Some(rustls::HandshakeKind::Full),
+            "the first key share is accepted"
+        );
         let (client_keys, client_next) = client_keys.unwrap();
         Pair {
             server,

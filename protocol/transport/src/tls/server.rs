@@ -88,8 +88,12 @@ pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
 }
 
 /// The server configuration for clients: no client authentication, and stateless session tickets.
-pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerConfig, TlsError> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(compact_keys::provider()))
+pub(crate) fn tcp_config(
+    provider: Arc<CryptoProvider>,
+    identity: &Identity,
+    alpn: &[&[u8]],
+) -> Result<ServerConfig, TlsError> {
+    let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(config_error)?
         .with_no_client_auth()
@@ -106,7 +110,7 @@ pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCo
 
 /// [`tcp_config`] for clients over QUIC.
 pub(crate) fn server_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCrypto, TlsError> {
-    let config = Arc::new(tcp_config(identity, alpn)?);
+    let config = Arc::new(tcp_config(Arc::new(compact_keys::provider()), identity, alpn)?);
     let quinn = QuicServerConfig::try_from(Arc::clone(&config)).map_err(config_error)?;
     Ok(ServerCrypto::new(quinn, config))
 }
