@@ -346,12 +346,11 @@ impl Requests {
         if !error.is_grant_based() || granted.fresh || injected_bug!("old_grant_is_final") {
             return Err(error);
         }
-        let refused_version = granted.rights.version;
+        let refused = granted.grant.clone();
         self.renew(granted, group, deadline).await?;
-        // A fresh grant of the same version would be refused again, unless the refusal was `NotMember`. A grant that is not `fresh` came
+        // A fresh grant with the same rights would be refused again, unless the refusal was `NotMember`. A grant that is not `fresh` came
         // from a lookup that was already in flight and may be outdated, so the request is retried.
-        let same =
-            granted.fresh && granted.rights.version == refused_version && error.code != Code::NotMember;
+        let same = granted.fresh && granted.has_rights_of(&refused) && error.code != Code::NotMember;
         if same { Err(error) } else { Ok(()) }
     }
 

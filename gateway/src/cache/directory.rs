@@ -56,6 +56,18 @@ pub(crate) struct GrantLookup {
     pub fresh: bool,
 }
 
+impl GrantLookup {
+    /// Whether the grants differ at most in when they were issued. A group's version also rises with the changes of other members.
+    pub fn has_rights_of(&self, other: &Grant) -> bool {
+        let rights = |grant: &Grant| {
+            let mut claims = grant.read().ok()?;
+            (claims.version, claims.issued_ms) = (0, 0);
+            Some((claims, grant.allowed_reactions().ok()?))
+        };
+        rights(other).is_some_and(|other| rights(&self.grant) == Some(other))
+    }
+}
+
 /// A channel's cached metadata.
 #[derive(Debug, Clone)]
 pub(crate) struct CachedChannel {

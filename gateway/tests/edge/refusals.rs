@@ -266,16 +266,17 @@ async fn a_silent_core_makes_requests_unavailable_in_bounded_time() {
 }
 
 #[tokio::test]
-async fn a_forbidden_send_is_retried_only_if_the_group_version_has_changed() {
+async fn a_forbidden_send_is_retried_only_if_the_senders_rights_have_changed() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     assert!(matches!(client.send(1, 1, "a").await, Message::Ack(_)));
     let forbid = || edge.core.refuse_appends.lock().push(refusal(Code::Forbidden));
+    edge.core.fence(&user("eve"), FenceKind::Mute);
     forbid();
     let answer = client.send(1, 2, "b").await;
     assert!(matches!(answer, Message::Error(error) if error.code == Code::Forbidden.number()));
     assert_eq!(edge.core.appends.load(Ordering::SeqCst), 2);
-    edge.core.fence(&user("eve"), FenceKind::Mute);
+    edge.core.make_moderator("ann");
     forbid();
     assert!(matches!(client.send(1, 2, "b").await, Message::Ack(_)));
     assert_eq!(edge.core.appends.load(Ordering::SeqCst), 4);
@@ -334,8 +335,8 @@ async fn a_refusal_is_not_confirmed_by_a_grant_requested_before_the_permission_w
     let request = early.next_request();
     early.write_frame(frames::send(request, 1, 2)).await;
     held.reached().await;
-    // The user gains the permission, modelled as a new group version. The cached grant is refused once more, so the edge refetches it.
-    edge.core.fence(&user("eve"), FenceKind::Mute);
+    // The user gains the permission. The cached grant is refused once more, so the edge refetches it.
+    edge.core.make_moderator("ann");
     forbid();
     let request = late.next_request();
     late.write_frame(frames::send(request, 1, 3)).await;

@@ -69,7 +69,7 @@ impl Group {
             user: user.clone(),
             number,
             version: self.version,
-            since: self.version,
+            since: fenced,
             issued_ms: 0,
             muted_until: self.muted.get(&number).copied().unwrap_or_default(),
             fenced,
