@@ -2,7 +2,7 @@
 //!
 //! A lost Initial packet is indistinguishable from a dead node, and QUIC retransmits it only after one, three
 //! and seven seconds. Further attempts therefore start alongside an unanswered one, and the first to succeed
-//! wins. A restored link is detected within a fraction of a second, however long the outage was.
+//! wins. An attempt starts within a fraction of a second after a link is restored, however long the outage was.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,9 +14,13 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::ClusterConnectError;
 
-/// The interval between hedged attempts, and thus the longest delay from the recovery of a link to the next attempt.
-/// An unreachable node costs seven new attempts per second.
+/// The interval between hedged attempts until a [`LONG_OUTAGE`], and thus the longest delay from the recovery of a link to the next
+/// attempt. An unreachable node costs seven new attempts per second for that time.
 const HEDGE_DELAY: Duration = Duration::from_millis(150);
+/// After this much dialling the node may be gone for good, as when a configuration still lists one that was replaced.
+const LONG_OUTAGE: Duration = Duration::from_secs(120);
+/// The interval between attempts in a [`LONG_OUTAGE`].
+const LONG_OUTAGE_DELAY: Duration = Duration::from_millis(750);
 /// The maximum number of concurrent attempts: as many as start within the connect timeout of the first.
 const ATTEMPTS_MAX: usize = 10;
 /// How long dialling continues after the last request for the address. Callers retry at shorter intervals, which keeps it going.
@@ -68,7 +72,8 @@ where
     F: Future<Output = Result<T, ClusterConnectError>>,
 {
     let mut attempts = FuturesUnordered::new();
-    let mut next = Instant::now();
+    let started = Instant::now();
+    let mut next = started;
     let mut backoff = BACKOFF_MIN;
     loop {
         tokio::select! {
@@ -92,7 +97,8 @@ where
                     return None;
                 }
                 attempts.push(connect());
-                next = Instant::now() + HEDGE_DELAY;
+                let is_long = started.elapsed() >= LONG_OUTAGE;
+                next = Instant::now() + if is_long { LONG_OUTAGE_DELAY } else { HEDGE_DELAY };
             }
         }
     }
@@ -134,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_restored_link_is_detected_promptly_after_an_outage_of_any_length() {
+    async fn a_restored_link_is_detected_promptly() {
         for downtime in (0..=8_000).step_by(70).chain([60_000]).map(Duration::from_millis) {
             let up_at = Instant::now() + downtime;
             let (sender, mut results) = watch::channel(None);
@@ -151,6 +157,23 @@ mod tests {
                 downtime + ROUND_TRIP * 2 > CLUSTER_CONNECT_TIMEOUT,
                 "{downtime:?}"
             );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_outage_costs_few_attempts_and_its_end_is_still_detected() {
+        for ms in (600_000..601_500).step_by(70) {
+            let (sender, _results) = watch::channel(None);
+            let up_at = Instant::now() + Duration::from_millis(ms);
+            let in_last_minute = Cell::new(0);
+            let attempt = || {
+                let is_recent = Instant::now() + Duration::from_secs(60) > up_at;
+                in_last_minute.set(in_last_minute.get() + u32::from(is_recent));
+                connect(up_at)
+            };
+            let delay = dial(attempt, || true, &sender).await.unwrap() - up_at;
+            assert!(delay <= LONG_OUTAGE_DELAY + ROUND_TRIP * 2, "{ms}: {delay:?}");
+            assert!(in_last_minute.get() < 90, "{ms}: {in_last_minute:?}");
         }
     }
 
