@@ -2,7 +2,8 @@
 //!
 //! A batch is a shared future: any of its callers drives it, and it ends with the last of them, so cancelling one lookup
 //! never affects another. An invalidation also removes an entry that is still loading. The response then reaches the
-//! callers that were already waiting, but is neither cached nor given to a later one.
+//! callers that were already waiting, but is neither cached nor given to a later one. After a reconnect, which says nothing
+//! about any one profile, the local store still gets that response.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -86,6 +87,7 @@ struct Entry {
 
 #[derive(Debug)]
 enum State {
+    /// Without the future if the response may have lost its watch, and must be neither shared nor cached.
     Loading(BatchId, Option<WeakShared<Load>>),
     /// `None` for a user without a profile.
     Loaded(Option<Value>, Instant),
@@ -164,15 +166,22 @@ impl ProfileCache {
         for user in &change.users {
             self.outdated.add(&Key::User(user.clone()), false);
         }
-        inner.entries.retain(|key, _| {
+        inner.entries.retain(|key, entry| {
             let is_named = match key {
                 Key::User(user) => change.users.contains(user),
                 Key::DisplayInfo(group, _) => change.groups.contains(group),
             };
             if is_named {
                 self.outdated.add(key, false);
+                return false;
             }
-            !is_named && !change.all
+            if change.all
+                && let State::Loading(_, load) = &mut entry.state
+            {
+                *load = None;
+                return true;
+            }
+            !change.all
         });
         drop(inner);
         self.announce(change);
@@ -259,7 +268,8 @@ impl Inner {
             if response.as_ref().err().is_none_or(is_refused) {
                 records.push((key.clone(), value.clone().flatten()));
             }
-            match (key, value) {
+            let is_watched = matches!(entry.state, State::Loading(_, Some(_)));
+            match (key, value.filter(|_| is_watched)) {
                 // An unknown channel is not cached: no watch fires when it is created or opened to the user.
                 (_, None) | (Key::DisplayInfo(..), Some(None)) => drop(self.entries.remove(key)),
                 (_, Some(value)) => entry.state = State::Loaded(value, Instant::now()),

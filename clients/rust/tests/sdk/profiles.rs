@@ -327,6 +327,20 @@ async fn stored_profiles_serve_an_offline_start_and_are_refreshed_once_online() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lookup_that_waits_for_a_reconnect_is_stored_but_not_cached() {
+    let (world, client) = restart_offline(0).await;
+    client.foreground().await.unwrap();
+    client.opened().await.unwrap();
+    client.background().await;
+    world.set_name("cyd", "Cyd");
+    let (name, resumed) = tokio::join!(display_name(&client, "cyd"), client.foreground());
+    resumed.unwrap();
+    assert_eq!([name.unwrap(), stored_name(&client, "cyd").unwrap()], ["Cyd"; 2]);
+    world.set_name("cyd", "Cydney");
+    assert_eq!(display_name(&client, "cyd").await.unwrap(), "Cydney");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_profile_of_an_erased_user_leaves_the_store_without_another_lookup() {
     let (world, client) = restart_offline(0).await;
     client.foreground().await.unwrap();
