@@ -170,8 +170,8 @@ impl Day<'_> {
         for community in &mut self.communities {
             community.ctl.binary = new.clone();
         }
-        // The day's own messages are sealed too.
-        let age_s = self.orders.length.as_secs() / 6;
+        // The day's own messages are sealed too, and so early that the first calm period already reads them from their blocks.
+        let age_s = self.orders.length.as_secs() / 60;
         self.cluster.tables = format!("[storage]\nseal_after_seconds = {age_s}\n");
         let disk = Disk::new(&disk::build(&self.dir)?, &self.dir, "disk");
         self.cluster.disks.insert(HUNG_NODE, disk);
@@ -189,7 +189,8 @@ impl Day<'_> {
             .await?;
         self.await_sealed(3, 0).await?;
         self.report.note("sealed_s", json!(began.elapsed().as_secs()));
-        Ok(())
+        // As before the second calm period.
+        self.ctl().spread_leaders().await
     }
 
     /// Waits until the first `nodes` core nodes have no backlog, and have sealed the imported messages and `more`.
