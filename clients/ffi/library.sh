@@ -37,7 +37,8 @@ if [ "$triple" = x86_64-unknown-linux-gnu ]; then
     RUSTFLAGS="$RUSTFLAGS -C force-frame-pointers=yes"
 fi
 # Identical code folding needs LLD: Android's linker, and the one that Rust's own builds bring for x86-64 Linux.
-fold="-C link-arg=-Wl,--icf=all -C link-arg=-Wl,-O2"
+# Some compilers ask for a second symbol hash table, which neither glibc nor Android 6 and later reads.
+fold="-C link-arg=-Wl,--icf=all -C link-arg=-Wl,-O2 -C link-arg=-Wl,--hash-style=gnu"
 case $triple in
 *-android*) ;;
 x86_64-unknown-linux-gnu) [ -x "$(rustc --print sysroot)/lib/rustlib/x86_64-unknown-linux-gnu/bin/gcc-ld/ld.lld" ] || fold= ;;
