@@ -346,7 +346,9 @@ impl LocalStore for SqliteStore {
             let flushed = self.queue.flush(database);
             database.suspend();
             flushed
-        })
+        })?;
+        // Jobs that were queued meanwhile have been left to the writer thread, which no longer runs.
+        self.queue.flush(&mut self.queue.database())
     }
 
     fn erase(&self) -> Result<(), StoreError> {

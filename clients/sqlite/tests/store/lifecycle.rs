@@ -162,6 +162,25 @@ fn a_suspended_store_has_written_everything_and_holds_no_file() {
 }
 
 #[test]
+fn a_write_that_is_queued_while_the_store_suspends_is_not_left_in_memory() {
+    for _ in 0..10 {
+        let disk = Disk::new();
+        let store = open(&disk.path);
+        store.save_send(&send(1)).unwrap();
+        // Not `bytes`: closing any descriptor of the file would release SQLite's locks.
+        let length = || fs::metadata(&disk.path).unwrap().len();
+        let before = length();
+        std::thread::scope(|scope| {
+            let suspension = scope.spawn(|| store.suspend().unwrap());
+            // The file grows when it is closed, after the queue was flushed.
+            while length() == before && !suspension.is_finished() {}
+            save_profile(&store, "bob", Some("Bob"));
+        });
+        assert_eq!(profile(&disk.read_only(), "bob").unwrap(), "Bob");
+    }
+}
+
+#[test]
 fn a_suspended_store_neither_recreates_a_deleted_file_nor_loses_one_in_memory() {
     let disk = Disk::new();
     let store = open(&disk.path);
