@@ -114,6 +114,8 @@ struct Inner {
 #[derive(Debug)]
 pub(crate) struct ProfileCache {
     inner: Mutex<Inner>,
+    /// Held from caching a response until the local store has it, so that it cannot overwrite a later one.
+    saving: Mutex<()>,
     pub(super) outdated: Outdated,
 }
 
@@ -127,6 +129,7 @@ impl Default for ProfileCache {
         };
         Self {
             inner: Mutex::new(inner),
+            saving: Mutex::default(),
             outdated: Outdated::default(),
         }
     }
@@ -135,12 +138,38 @@ impl Default for ProfileCache {
 impl ProfileCache {
     /// Applies a notification from the edge.
     pub(crate) fn changed(&self, ProfilesChanged { users, groups, all }: ProfilesChanged) {
-        self.publish(ProfileChange { users, groups, all });
+        let change = ProfileChange { users, groups, all };
+        let mut inner = self.inner.lock();
+        // Also those that the cache has evicted. The lock keeps the task from finding an old entry.
+        for user in &change.users {
+            self.outdated.add(&Key::User(user.clone()), false);
+        }
+        inner.entries.retain(|key, _| {
+            let is_named = match key {
+                Key::User(user) => change.users.contains(user),
+                Key::DisplayInfo(group, _) => change.groups.contains(group),
+            };
+            if is_named {
+                self.outdated.add(key, false);
+            }
+            !is_named && !change.all
+        });
+        drop(inner);
+        self.announce(change);
     }
 
     /// Invalidates all entries, because their watches have ended with the previous connection.
     pub(crate) fn reconnected(&self) {
-        self.publish(ProfileChange::ALL);
+        let mut inner = self.inner.lock();
+        inner.entries.retain(|_, entry| match &mut entry.state {
+            State::Loading(_, load) => {
+                *load = None;
+                true
+            }
+            State::Loaded(..) => false,
+        });
+        drop(inner);
+        self.announce(ProfileChange::ALL);
     }
 
     pub(crate) fn close(&self) {
@@ -158,33 +187,6 @@ impl ProfileCache {
             Some(changes) => changes.subscribe(),
             None => broadcast::channel(1).1,
         }
-    }
-
-    fn publish(&self, change: ProfileChange) {
-        let mut inner = self.inner.lock();
-        // Also those that the cache has evicted. The lock keeps the task from finding an old entry.
-        for user in &change.users {
-            self.outdated.add(&Key::User(user.clone()), false);
-        }
-        inner.entries.retain(|key, entry| {
-            let is_named = match key {
-                Key::User(user) => change.users.contains(user),
-                Key::DisplayInfo(group, _) => change.groups.contains(group),
-            };
-            if is_named {
-                self.outdated.add(key, false);
-                return false;
-            }
-            if change.all
-                && let State::Loading(_, load) = &mut entry.state
-            {
-                *load = None;
-                return true;
-            }
-            !change.all
-        });
-        drop(inner);
-        self.announce(change);
     }
 
     pub(super) fn announce(&self, change: ProfileChange) {
@@ -318,6 +320,7 @@ impl Client {
         let batch = self.shared.profiles.inner.lock().seal(id);
         let batch = batch.expect("a batch stays open for as long as its future lives");
         let fetched = self.read_batch(&batch).await;
+        let _saving = self.shared.profiles.saving.lock();
         let records = self.shared.profiles.inner.lock().store(&batch, &fetched);
         self.save_profiles(&records);
         fetched.map(Arc::new)
