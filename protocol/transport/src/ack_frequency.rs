@@ -47,7 +47,6 @@ pub(crate) fn advertise_local_ack_delay(parameters: &mut Vec<u8>) {
 }
 
 /// The ACK frequency that a server requests from its clients.
-#[cfg(any(test, feature = "bare"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
     /// quinn's behaviour under throng's settings: a delay of at most one round trip or 25 ms.

@@ -1,6 +1,5 @@
 //! Plain quinn endpoints with throng's transport settings, as the baseline for measuring throng's overhead.
-//! Only `throng-bench` uses them, through the feature `bare`. This is the only module whose signatures expose
-//! quinn types.
+//! Only `throng-bench` uses them. This is the only module whose signatures expose quinn types.
 
 use std::net::SocketAddr;
 

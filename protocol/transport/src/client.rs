@@ -133,7 +133,7 @@ impl Trust {
         Self::private(&rustls::RootCertStore::empty())
     }
 
-    #[cfg(any(all(test, feature = "server"), feature = "bare"))]
+    #[cfg(feature = "server")]
     pub(crate) fn crypto(&self) -> Arc<QuicClientConfig> {
         self.explicit.quic.clone()
     }

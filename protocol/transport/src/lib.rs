@@ -27,7 +27,8 @@ mod adaptive_gate;
 mod admission;
 #[cfg(feature = "server")]
 mod amplification;
-#[cfg(feature = "bare")]
+#[cfg(feature = "server")]
+#[doc(hidden)]
 pub mod bare;
 #[cfg(feature = "server")]
 #[doc(hidden)]

@@ -20,7 +20,6 @@ use throng_protocol::ids::EdgeId;
 use throng_protocol::message;
 
 use crate::accept_pacer::AcceptPacer;
-#[cfg(any(test, feature = "bare"))]
 use crate::ack_frequency::Acks;
 use crate::admission::{Admission, Decision, HandshakeCounts, OpenHandshake};
 use crate::carrier::{Carrier, Established};
@@ -80,13 +79,11 @@ impl ServerTls {
         self.certificate
     }
 
-    #[cfg(feature = "bare")]
     pub(crate) fn secret(&self) -> &ResetSecret {
         &self.secret
     }
 
     /// A copy with another ACK frequency.
-    #[cfg(any(test, feature = "bare"))]
     pub(crate) fn with_acks(&self, acks: Acks) -> Self {
         Self {
             crypto: Arc::new(self.crypto.with_acks(acks)),
@@ -95,7 +92,6 @@ impl ServerTls {
         }
     }
 
-    #[cfg(any(test, feature = "bare"))]
     pub(crate) fn fresh_config(&self, limits: &Limits) -> quinn::ServerConfig {
         self.config(limits, &RetryKey::random(), 1)
     }

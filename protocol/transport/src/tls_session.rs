@@ -26,9 +26,7 @@ use quinn_proto::{ConnectionId, Side, TransportError, TransportErrorCode};
 use rand::RngExt as _;
 use rustls::quic::{KeyChange, PacketKeySet, Secrets, ServerConnection, Version};
 
-#[cfg(any(test, feature = "bare"))]
-use crate::ack_frequency::Acks;
-use crate::ack_frequency::client_parameters;
+use crate::ack_frequency::{Acks, client_parameters};
 use crate::amplification::validation;
 use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
@@ -58,7 +56,6 @@ impl ServerCrypto {
     }
 
     /// A copy with another ACK frequency.
-    #[cfg(any(test, feature = "bare"))]
     pub fn with_acks(&self, acks: Acks) -> Self {
         Self {
             quinn: Arc::clone(&self.quinn),
