@@ -24,6 +24,7 @@ use quinn_proto::crypto::{
 use quinn_proto::transport_parameters::TransportParameters;
 use quinn_proto::{ConnectionId, Side, TransportError, TransportErrorCode};
 use rand::RngExt as _;
+use rustls::PeerIncompatible::NoKxGroupsInCommon;
 use rustls::quic::{KeyChange, PacketKeySet, Secrets, ServerConnection, Version};
 
 use crate::ack_frequency::{Acks, client_parameters};
@@ -41,16 +42,23 @@ const UNEXPECTED_MESSAGE: u8 = 10;
 pub(crate) struct ServerCrypto {
     quinn: Arc<QuicServerConfig>,
     tls: Arc<rustls::ServerConfig>,
+    /// For clients that have none of the faster key exchanges.
+    with_p384: Arc<rustls::ServerConfig>,
     /// The range from which each client's ACK delay is drawn; `None` leaves the delay to quinn.
     ack_delay: Option<Range<Duration>>,
 }
 
 impl ServerCrypto {
-    /// Combines quinn's and rustls's configurations. `quinn` must have been built from `tls`.
-    pub fn new(quinn: QuicServerConfig, tls: Arc<rustls::ServerConfig>) -> Self {
+    /// Combines quinn's and rustls's configurations. `quinn` must have been built from `with_p384`.
+    pub fn new(
+        quinn: QuicServerConfig,
+        tls: Arc<rustls::ServerConfig>,
+        with_p384: Arc<rustls::ServerConfig>,
+    ) -> Self {
         Self {
             quinn: Arc::new(quinn),
             tls,
+            with_p384,
             ack_delay: Some(CLIENT_ACK_DELAY),
         }
     }
@@ -60,6 +68,7 @@ impl ServerCrypto {
         Self {
             quinn: Arc::clone(&self.quinn),
             tls: Arc::clone(&self.tls),
+            with_p384: Arc::clone(&self.with_p384),
             ack_delay: match acks {
                 Acks::OfQuinn => None,
                 Acks::OfThrong => Some(CLIENT_ACK_DELAY),
@@ -74,7 +83,7 @@ impl ServerCrypto {
         let mut parameters = Vec::new();
         params.write(&mut parameters);
         crate::ack_frequency::advertise_local_ack_delay(&mut parameters);
-        let tls = ServerConnection::new(Arc::clone(&self.tls), Version::V1, parameters)?;
+        let tls = ServerConnection::new(Arc::clone(&self.tls), Version::V1, parameters.clone())?;
         let ack_delay = self
             .ack_delay
             .clone()
@@ -83,6 +92,10 @@ impl ServerCrypto {
             crypto: self,
             phase: Phase::Handshake {
                 tls: Box::new(tls),
+                start: Some(Box::new(Start {
+                    parameters,
+                    hello: Vec::new(),
+                })),
                 validated: Arc::default(),
                 ack_delay,
             },
@@ -122,6 +135,8 @@ impl crypto::ServerConfig for ServerCrypto {
 enum Phase {
     Handshake {
         tls: Box<ServerConnection>,
+        /// Kept until the `ClientHello` is answered.
+        start: Option<Box<Start>>,
         /// Set once a Handshake packet from the client decrypts, which validates its address.
         validated: Arc<AtomicBool>,
         /// The ACK delay to request from the client.
@@ -129,6 +144,13 @@ enum Phase {
     },
     /// The handshake is complete; only the ALPN result remains.
     Complete { protocol: Option<Vec<u8>> },
+}
+
+/// The input of a handshake, to repeat it with P-384. Over QUIC, rustls cannot choose a configuration by the `ClientHello`.
+struct Start {
+    parameters: Vec<u8>,
+    /// rustls ends a handshake whose message exceeds 64 KiB, which bounds this copy.
+    hello: Vec<u8>,
 }
 
 /// The session of one connection.
@@ -211,14 +233,26 @@ impl crypto::Session for TlsSession {
         reason = "quinn does not pass the packet number space that the replacement needs"
     )]
     fn read_handshake(&mut self, buf: &[u8]) -> Result<bool, TransportError> {
-        let Phase::Handshake { tls, .. } = &mut self.phase else {
+        let Phase::Handshake { tls, start, .. } = &mut self.phase else {
             return Err(TransportError {
                 code: TransportErrorCode::crypto(UNEXPECTED_MESSAGE),
                 frame: None,
                 reason: "TLS message after the handshake".to_owned(),
             });
         };
-        tls.read_hs(buf).map_err(|error| TransportError {
+        if let Some(start) = start {
+            start.hello.extend_from_slice(buf);
+        }
+        let mut result = tls.read_hs(buf);
+        if result == Err(NoKxGroupsInCommon.into())
+            && let Some(Start { parameters, hello }) = start.take().map(|start| *start)
+            && let Ok(slower) =
+                ServerConnection::new(Arc::clone(&self.crypto.with_p384), Version::V1, parameters)
+        {
+            **tls = slower;
+            result = tls.read_hs(&hello);
+        }
+        result.map_err(|error| TransportError {
             code: match tls.alert() {
                 Some(alert) => TransportErrorCode::crypto(alert.into()),
                 None => TransportErrorCode::PROTOCOL_VIOLATION,
@@ -245,10 +279,20 @@ impl crypto::Session for TlsSession {
     }
 
     fn write_handshake(&mut self, buf: &mut Vec<u8>) -> Option<Keys> {
-        let Phase::Handshake { tls, validated, .. } = &mut self.phase else {
+        let Phase::Handshake {
+            tls,
+            start,
+            validated,
+            ..
+        } = &mut self.phase
+        else {
             return None;
         };
-        let (keys, validated) = match tls.write_hs(buf) {
+        let key_change = tls.write_hs(buf);
+        if !buf.is_empty() {
+            *start = None;
+        }
+        let (keys, validated) = match key_change {
             Some(KeyChange::Handshake { keys }) => (keys, Some(Arc::clone(validated))),
             Some(KeyChange::OneRtt { keys, next }) => {
                 self.limits = Limits::from_key(&keys.local.packet);
@@ -417,6 +461,8 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use quinn_proto::crypto::Session as _;
+    use rustls::crypto::CryptoProvider;
+    use rustls::crypto::ring::kx_group::SECP384R1;
     use rustls::quic::ClientConnection;
 
     use super::*;
@@ -440,12 +486,16 @@ mod tests {
     }
 
     fn pair() -> Pair {
+        pair_with(tls::keyless())
+    }
+
+    fn pair_with(provider: Arc<CryptoProvider>) -> Pair {
         let dir = tempfile::tempdir().unwrap();
         let leaf = DevCa::open(dir.path()).unwrap().server("server", &[]).unwrap();
         let identity = Identity::load(&leaf.cert, &leaf.key).unwrap();
         let crypto = Arc::new(tls::server_config(&identity, &[ALPN]).unwrap());
         let mut server = crypto.begin(&parameters()).unwrap();
-        let mut config = rustls::ClientConfig::builder_with_provider(tls::keyless())
+        let mut config = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(tls::load_roots(&leaf.ca).unwrap())
@@ -465,8 +515,9 @@ mod tests {
                 client_keys = Some((keys, next));
             }
             let mut moved = !sent.is_empty();
-            if moved {
-                notifications += usize::from(server.read_handshake(&sent).unwrap());
+            // A message can span several packets.
+            for part in sent.chunks(100) {
+                notifications += usize::from(server.read_handshake(part).unwrap());
             }
             let mut response = Vec::new();
             if let Some(new) = server.write_handshake(&mut response) {
@@ -538,6 +589,16 @@ mod tests {
         let mut more = Vec::new();
         assert!(pair.server.write_handshake(&mut more).is_none() && more.is_empty());
         assert!(!pair.client.is_handshaking());
+    }
+
+    #[test]
+    fn a_client_that_has_only_p384_is_accepted() {
+        let mut pair = pair_with(Arc::new(CryptoProvider {
+            kx_groups: vec![SECP384R1],
+            ..tls::ring_provider()
+        }));
+        let keys = pair.server.next_1rtt_keys().unwrap();
+        assert_keys_match(&keys, &pair.client_next.next_packet_keys());
     }
 
     #[test]

@@ -110,9 +110,11 @@ pub(crate) fn tcp_config(
 
 /// [`tcp_config`] for clients over QUIC.
 pub(crate) fn server_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCrypto, TlsError> {
-    let config = Arc::new(tcp_config(Arc::new(compact_keys::provider()), identity, alpn)?);
-    let quinn = QuicServerConfig::try_from(Arc::clone(&config)).map_err(config_error)?;
-    Ok(ServerCrypto::new(quinn, config))
+    let config = |provider| tcp_config(provider, identity, alpn).map(Arc::new);
+    let fast = config(Arc::new(compact_keys::provider()))?;
+    let with_p384 = config(super::with_p384(compact_keys::provider()))?;
+    let quinn = QuicServerConfig::try_from(Arc::clone(&with_p384)).map_err(config_error)?;
+    Ok(ServerCrypto::new(quinn, fast, with_p384))
 }
 
 /// Both sides of mutual TLS. Resumption is disabled, so that every connection verifies certificates.
