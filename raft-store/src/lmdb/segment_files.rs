@@ -238,7 +238,7 @@ mod tests {
             let mut builder = BlockBuilder::new(1);
             let block = builder.push(key, b"value").unwrap();
             let id = block.summary().id;
-            files.cache.insert(id, Arc::new(block));
+            files.cache.insert(id, Arc::new(block.into()));
             id
         });
 

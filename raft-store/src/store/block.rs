@@ -7,6 +7,8 @@
 //! A block is addressed by its content. Its end is chosen by a hash of the key (content-defined chunking), so replicas that store the
 //! same records cut them into the same blocks, whenever they do it.
 
+mod packed;
+
 use std::io;
 
 use bytes::Bytes;
@@ -14,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use throng_state::sealing;
 
+pub(crate) use self::packed::PackedBlock;
 use super::keys::{MapKey, STATE_KEY_BYTES_MAX};
 
 /// The mean size of a block's keys and values. Larger blocks compress little better, and a cold page reads one or two.
@@ -227,11 +230,6 @@ impl Block {
     /// The number of records before a key.
     pub(crate) fn rank(&self, key: &[u8]) -> usize {
         self.slots.partition_point(|slot| self.key(*slot) < key)
-    }
-
-    /// The memory that the block takes.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        self.encoded.capacity() + self.keys.capacity() + self.slots.capacity() * size_of::<Slot>()
     }
 
     fn key(&self, slot: Slot) -> &[u8] {

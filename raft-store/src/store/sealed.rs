@@ -20,7 +20,7 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::model::ClusterVersion;
 use throng_state::sealing;
 
-use super::block::{Block, BlockId};
+use super::block::{Block, BlockId, PackedBlock};
 use super::keys::{self, MapKey};
 use super::lookup::Lookup;
 use super::merged::order;
@@ -167,10 +167,10 @@ impl<'a> StateReads<'a> {
             return Ok(None);
         };
         let block = self.cached_block(&descriptor)?;
-        let found = Some(block.rank(key)).filter(|index| *index < block.count());
-        let found = found
-            .map(|index| block.record(index))
-            .filter(|(other, _)| *other == key);
+        let Some(run) = block.runs(key, key).next().map(|index| block.run(index)) else {
+            return Ok(None);
+        };
+        let found = Some(run.record(run.rank(key))).filter(|(other, _)| *other == key);
         Ok(found.map(|(_, value)| Bytes::copy_from_slice(value)))
     }
 
@@ -315,9 +315,9 @@ impl<'a> StateReads<'a> {
         block.map_err(|error| damaged(self.shard, &descriptor.location, &error.to_string()))
     }
 
-    fn cached_block(&self, descriptor: &Descriptor) -> Result<Arc<Block>, ReadError> {
+    fn cached_block(&self, descriptor: &Descriptor) -> Result<Arc<PackedBlock>, ReadError> {
         let Some(cache) = self.reads.segments().and_then(|segments| segments.cache()) else {
-            return self.block(descriptor).map(Arc::new);
+            return Ok(Arc::new(self.block(descriptor)?.into()));
         };
         if let Some(block) = cache.get(descriptor.summary.id) {
             return Ok(block);
@@ -325,7 +325,7 @@ impl<'a> StateReads<'a> {
         if !self.may_block && self.blocks_read() >= INLINE_BLOCKS_MAX {
             return Err(ReadError::Miss);
         }
-        let block = Arc::new(self.block(descriptor)?);
+        let block = Arc::new(PackedBlock::from(self.block(descriptor)?));
         cache.insert(descriptor.summary.id, Arc::clone(&block));
         Ok(block)
     }
@@ -427,6 +427,9 @@ struct SealedCursor<'r> {
     range: (&'r [u8], &'r [u8]),
     reverse: bool,
     position: Position,
+    /// The current run of a block, and the records that are left of it.
+    run: Block,
+    left: Range<usize>,
 }
 
 /// A key and its value, within a block.
@@ -436,8 +439,8 @@ enum Position {
     Start,
     /// Before a block, which has no record that precedes the key.
     Before(Descriptor, MapKey),
-    /// In a block with this last key, of which these records are left.
-    Within(Bytes, Arc<Block>, Range<usize>),
+    /// In a block with this last key, of which these runs are left.
+    Within(Bytes, Arc<PackedBlock>, Range<usize>),
     End,
 }
 
@@ -451,6 +454,8 @@ impl<'r> SealedCursor<'r> {
                 true => Position::Start,
                 false => Position::End,
             },
+            run: Block::default(),
+            left: 0..0,
         }
     }
 
@@ -461,7 +466,14 @@ impl<'r> SealedCursor<'r> {
         until: Option<&[u8]>,
     ) -> Result<Option<SealedRecord<'_>>, ReadError> {
         let (from, to) = self.range;
-        loop {
+        while self.left.is_empty() {
+            if let Position::Within(_, block, runs) = &mut self.position
+                && let Some(index) = take_next(runs, self.reverse)
+            {
+                self.run = block.run(index);
+                self.left = self.run.rank(from)..self.run.rank(to);
+                continue;
+            }
             self.position = match &self.position {
                 Position::Start => self.seek(state, None)?,
                 Position::Before(_, nearest)
@@ -471,29 +483,18 @@ impl<'r> SealedCursor<'r> {
                 }
                 Position::Before(descriptor, _) => {
                     let block = state.cached_block(descriptor)?;
-                    let left = block.rank(from)..block.rank(to);
-                    Position::Within(descriptor.summary.last.clone(), block, left)
+                    let runs = block.runs(from, to);
+                    Position::Within(descriptor.summary.last.clone(), block, runs)
                 }
-                Position::Within(last, _, left) if left.is_empty() => self.seek(state, Some(last.clone()))?,
-                Position::Within(..) | Position::End => break,
+                Position::Within(last, ..) => self.seek(state, Some(last.clone()))?,
+                Position::End => return Ok(None),
             };
         }
-        Ok(match &self.position {
-            Position::Within(_, block, left) => {
-                Some(block.record(if self.reverse { left.end - 1 } else { left.start }))
-            }
-            _ => None,
-        })
+        Ok(take_next(&mut self.left.clone(), self.reverse).map(|index| self.run.record(index)))
     }
 
     fn advance(&mut self) {
-        if let Position::Within(_, _, left) = &mut self.position {
-            let _ = if self.reverse {
-                left.next_back()
-            } else {
-                left.next()
-            };
-        }
+        take_next(&mut self.left, self.reverse);
     }
 
     /// Finds the next block that may have records in the range, after the one with the last key `passed`.
@@ -518,5 +519,13 @@ impl<'r> SealedCursor<'r> {
             }
             passed = Some(next.summary.last);
         }
+    }
+}
+
+fn take_next(indexes: &mut Range<usize>, reverse: bool) -> Option<usize> {
+    if reverse {
+        indexes.next_back()
+    } else {
+        indexes.next()
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::ids::ShardId;
 
-use super::block::{Block, BlockId, Summary};
+use super::block::{BlockId, PackedBlock, Summary};
 
 /// The directory of the segments, within that of a store.
 pub const SEGMENTS_DIR: &str = "segments";
@@ -198,27 +198,27 @@ impl Pins {
     }
 }
 
-/// Decoded blocks, in a two-generation approximation of LRU. Blocks are addressed by content, so no entry is ever outdated.
+/// Decompressed blocks, in a two-generation approximation of LRU. Blocks are addressed by content, so no entry is ever outdated.
 #[derive(Debug, Default)]
 pub struct BlockCache(Mutex<Generations>);
 
 #[derive(Debug, Default)]
 struct Generations {
-    young: HashMap<BlockId, Arc<Block>>,
+    young: HashMap<BlockId, Arc<PackedBlock>>,
     young_bytes: usize,
-    old: HashMap<BlockId, Arc<Block>>,
+    old: HashMap<BlockId, Arc<PackedBlock>>,
 }
 
 impl Generations {
     /// Returns the old generation, so that the caller frees it outside the lock.
-    fn rotate(&mut self) -> HashMap<BlockId, Arc<Block>> {
+    fn rotate(&mut self) -> HashMap<BlockId, Arc<PackedBlock>> {
         self.young_bytes = 0;
         std::mem::replace(&mut self.old, std::mem::take(&mut self.young))
     }
 }
 
 impl BlockCache {
-    pub(crate) fn get(&self, id: BlockId) -> Option<Arc<Block>> {
+    pub(crate) fn get(&self, id: BlockId) -> Option<Arc<PackedBlock>> {
         let mut cache = self.0.lock();
         if let Some(block) = cache.young.get(&id) {
             return Some(Arc::clone(block));
@@ -229,7 +229,7 @@ impl BlockCache {
         Some(block)
     }
 
-    pub(crate) fn insert(&self, id: BlockId, block: Arc<Block>) {
+    pub(crate) fn insert(&self, id: BlockId, block: Arc<PackedBlock>) {
         let mut cache = self.0.lock();
         cache.young_bytes += block.memory_bytes();
         cache.young.insert(id, block);
