@@ -16,17 +16,17 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::Mutex;
 use throng_planted::injected_bug;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId};
 use throng_state::limits::Bounds;
 use throng_state::{ApplyError, Effect, ListChange, Outgoing};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::log::put_meta;
 use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{Install, Snapshot, SnapshotData, meta_of};
-use crate::state::cache::{GENERATION_TIME, ReadCache};
+use crate::state::cache::ReadCache;
 use crate::state::cold::PausedView;
 use crate::state::view::{ApplyView, FailureTrackingReads, LiveView};
 use crate::state::{BufferStatus, LiveState, RangeDeleter, ShardState};
@@ -83,8 +83,7 @@ pub struct StateMachine {
     state: Arc<ShardState>,
     observer: Arc<dyn Observer>,
     bounds: Bounds,
-    cache: ReadCache,
-    cache_aged_at: Instant,
+    cache: Arc<Mutex<ReadCache>>,
 }
 
 impl std::fmt::Debug for StateMachine {
@@ -116,20 +115,19 @@ impl StateMachine {
             state,
             observer,
             bounds,
-            cache: ReadCache::default(),
-            cache_aged_at: Instant::now(),
+            cache: ReadCache::expiring(),
         }
     }
 
     /// Applies entries in memory. Stops at the first error, at the end of a chunk, and before the first entry that needs the disk. `evaluated` is the result
     /// of [`Self::evaluate_cold`] for the first entry.
     fn apply_all(
-        &mut self,
+        &self,
         entries: &mut VecDeque<io::Result<EntryResponder<TypeConfig>>>,
         mut evaluated: Option<Evaluation>,
         pass: &mut ApplyPass,
     ) -> io::Result<()> {
-        let state = Arc::clone(&self.state);
+        let state = &self.state;
         let mut responses = Vec::with_capacity(entries.len());
         let mut applied = Ok(());
         let mut live = state.live.write();
@@ -170,16 +168,16 @@ impl StateMachine {
     }
 
     /// Computes the effects of an entry; `None` if that would wait for the disk.
-    fn evaluate(&mut self, entry: &Entry, live: &LiveState, reads: &dyn Reads) -> Option<Evaluation> {
+    fn evaluate(&self, entry: &Entry, live: &LiveState, reads: &dyn Reads) -> Option<Evaluation> {
         let EntryPayload::Normal(command) = &entry.payload else {
             return Some(Ok(Vec::new()));
         };
-        let miss = OnceCell::new();
+        let (miss, mut cache) = (OnceCell::new(), self.cache.lock());
         let view = ApplyView {
             view: LiveView::new(&self.state, live)
                 .with_reads(reads)
                 .non_blocking(&miss),
-            cache: RefCell::new(&mut self.cache),
+            cache: RefCell::new(&mut cache),
         };
         let index = entry.log_id.index;
         let effects = throng_state::apply_shared(&self.bounds, self.state.plane, &view, index, &command.0);
@@ -205,7 +203,7 @@ impl StateMachine {
     }
 
     fn apply_one(
-        &mut self,
+        &self,
         entry: &Entry,
         effects: Evaluation,
         live: &mut LiveState,
@@ -224,8 +222,9 @@ impl StateMachine {
         }
         self.state.store.metrics().count_written(written);
         pass.written += written;
+        let mut cache = self.cache.lock();
         let mut change = |key: &[u8], value: Option<&[u8]>| {
-            self.cache.change(key, value);
+            cache.change(key, value);
             live.change(key, value);
         };
         let mut wants_digest = false;
@@ -323,10 +322,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        if self.cache_aged_at.elapsed() >= GENERATION_TIME {
-            self.cache.age();
-            self.cache_aged_at = Instant::now();
-        }
         let mut chunks = entries.ready_chunks(APPLY_CHUNK);
         while let Some(entries) = chunks.next().await {
             let is_full = entries.len() == APPLY_CHUNK;
@@ -394,7 +389,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 live.overlay.clear();
             }
         }
-        self.cache.clear();
+        self.cache.lock().clear();
         self.state
             .flushed
             .send_modify(|flushed| flushed.applied = applied);

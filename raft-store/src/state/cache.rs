@@ -7,10 +7,12 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::fast::RandomState;
 use foldhash::quality::FixedState;
+use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::store::keys::MapKey;
@@ -19,8 +21,8 @@ use crate::store::keys::MapKey;
 /// channels.
 const GENERATION_RECORDS_MAX: usize = 3_584;
 
-/// The time after which the next write ends a generation that is not full, so that the records of a peak do not stay resident.
-pub(crate) const GENERATION_TIME: Duration = Duration::from_secs(30);
+/// The time after which a generation ends even if it is not full, so that the records of a peak do not stay resident.
+const GENERATION_TIME: Duration = Duration::from_secs(30);
 
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
 const MISSES_MAX: usize = 8_192;
@@ -64,6 +66,20 @@ pub(crate) struct ReadCache {
 }
 
 impl ReadCache {
+    /// A cache that drops the records which have not been used for a whole [`GENERATION_TIME`]. It needs a runtime.
+    pub fn expiring() -> Arc<Mutex<Self>> {
+        let cache = Arc::<Mutex<Self>>::default();
+        let weak = Arc::downgrade(&cache);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(GENERATION_TIME).await;
+                let Some(cache) = weak.upgrade() else { return };
+                cache.lock().age();
+            }
+        });
+        cache
+    }
+
     /// On a hit, passes the cached value to `visit`, or `None` for a negative entry. Returns `None` on a miss.
     pub fn lookup<R>(&mut self, key: &[u8], visit: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
         self.records.lookup(key, |value| visit(value.as_deref()))
@@ -139,7 +155,7 @@ impl ReadCache {
     }
 
     /// Ends the current generation. Records that were not used since the previous call are dropped.
-    pub fn age(&mut self) {
+    fn age(&mut self) {
         self.records.age();
         self.last_records.age();
     }
@@ -321,18 +337,19 @@ mod tests {
         assert_eq!(look_up(&mut cache, b"one"), Lookup::Hit(true));
     }
 
-    #[test]
-    fn only_records_in_use_survive_two_generations() {
-        let mut cache = ReadCache::default();
-        cache.put(b"used", None);
-        cache.put(b"unused", None);
-        cache.insert_last(b"prefix", None);
-        for _ in 0..2 {
-            cache.age();
-            assert_eq!(cache.lookup(b"used", |_| ()), Some(()));
+    #[tokio::test(start_paused = true)]
+    async fn only_records_in_use_survive_two_generations_even_without_writes() {
+        let cache = ReadCache::expiring();
+        cache.lock().put(b"used", None);
+        cache.lock().put(b"unused", None);
+        cache.lock().insert_last(b"prefix", None);
+        let mut ticks = tokio::time::interval(GENERATION_TIME * 3 / 4);
+        for _ in 0..4 {
+            ticks.tick().await;
+            assert_eq!(cache.lock().lookup(b"used", |_| ()), Some(()));
         }
-        assert_eq!(cache.lookup(b"unused", |_| ()), None);
-        assert_eq!(cache.lookup_last(b"prefix", |_| ()), None);
+        assert_eq!(cache.lock().lookup(b"unused", |_| ()), None);
+        assert_eq!(cache.lock().lookup_last(b"prefix", |_| ()), None);
     }
 
     #[test]
