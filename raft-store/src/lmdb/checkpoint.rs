@@ -40,7 +40,7 @@ use crate::wal::{self, Purge, Salt, Wal, WalPosition};
 /// replays no more than that and the retained log entries.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the checkpointer releases the buffers, blocks and files that a peak or a scan of the history has left behind.
+/// How often the checkpointer releases the buffers and blocks that a peak or a scan of the history has left behind.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The backlog that triggers a checkpoint early: about 50 ms of work.

@@ -1,11 +1,12 @@
 //! The [segments](crate::store::segments) of a store on a real disk, as files in one directory.
+//!
+//! Each read opens its file, which costs little beside decoding a block. So a long history holds no file descriptors.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -16,15 +17,11 @@ use crate::store::block::BLOCK_BYTES_MAX;
 use crate::store::dir::sync_dir;
 use crate::store::segments::{BlockCache, Location, Pins, SEGMENTS_DIR, SegmentId, SegmentReads, Segments};
 
-/// The files that stay open for reads. It is well below the usual limit of 1,024 per process.
-const OPEN_FILES_MAX: usize = 128;
-
 #[derive(Debug)]
 pub(crate) struct SegmentFiles {
     store: PathBuf,
     dir: PathBuf,
     catalog: Mutex<Catalog>,
-    open: Mutex<HashMap<SegmentId, Arc<File>>>,
     pins: Pins,
     cache: BlockCache,
 }
@@ -65,7 +62,6 @@ impl SegmentFiles {
             store: store.to_owned(),
             dir,
             catalog: Mutex::new(catalog),
-            open: Mutex::default(),
             pins: Pins::default(),
             cache: BlockCache::default(),
         })
@@ -76,32 +72,13 @@ impl SegmentFiles {
         self.catalog.lock().shard_bytes.clone()
     }
 
-    /// Closes the files, and drops the blocks that have not been used since the previous call.
+    /// Drops the blocks that have not been used since the previous call.
     pub fn expire(&self) {
-        let _closed = std::mem::take(&mut *self.open.lock());
         self.cache.expire();
     }
 
     fn path(&self, id: SegmentId) -> PathBuf {
         self.dir.join(id.to_string())
-    }
-
-    fn file(&self, id: SegmentId) -> io::Result<Arc<File>> {
-        if let Some(file) = self.open.lock().get(&id) {
-            return Ok(Arc::clone(file));
-        }
-        let file = Arc::new(File::open(self.path(id))?);
-        // Readahead would read many times the size of a block. It is only a hint, so an error does not matter.
-        #[cfg(target_os = "linux")]
-        let _ = rustix::fs::fadvise(&*file, 0, None, rustix::fs::Advice::Random);
-        let mut open = self.open.lock();
-        if open.len() >= OPEN_FILES_MAX
-            && let Some(&any) = open.keys().next()
-        {
-            open.remove(&any);
-        }
-        open.insert(id, Arc::clone(&file));
-        Ok(file)
     }
 
     fn write(&self, mut file: File, contents: &[u8]) -> io::Result<()> {
@@ -120,6 +97,14 @@ fn id_of(shard: ShardId, at: &Location) -> SegmentId {
     SegmentId { shard, number }
 }
 
+/// Readahead would read many times the size of a block.
+fn without_readahead(file: File) -> File {
+    // It is only a hint, so an error does not matter.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
+    file
+}
+
 fn buffer(at: &Location) -> Vec<u8> {
     vec![0; (at.length as usize).min(BLOCK_BYTES_MAX)]
 }
@@ -127,18 +112,23 @@ fn buffer(at: &Location) -> Vec<u8> {
 impl SegmentReads for SegmentFiles {
     fn read(&self, shard: ShardId, at: &Location) -> io::Result<Bytes> {
         let mut frame = buffer(at);
-        self.file(id_of(shard, at))?
-            .read_exact_at(&mut frame, at.offset.into())?;
+        let file = without_readahead(File::open(self.path(id_of(shard, at)))?);
+        file.read_exact_at(&mut frame, at.offset.into())?;
         Ok(frame.into())
     }
 
     #[cfg(target_os = "linux")]
     fn try_read(&self, shard: ShardId, at: &Location) -> Option<Bytes> {
-        let file = self.open.lock().get(&id_of(shard, at)).cloned()?;
+        use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
+
+        // It fails if the lookup needs the disk, and always before Linux 5.12.
+        let (path, flags) = (self.path(id_of(shard, at)), OFlags::RDONLY | OFlags::CLOEXEC);
+        let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED).ok()?;
+        let file = without_readahead(file.into());
         let mut frame = buffer(at);
         let flags = rustix::io::ReadWriteFlags::NOWAIT;
         let read = rustix::io::preadv2(
-            &*file,
+            &file,
             &mut [io::IoSliceMut::new(&mut frame)],
             at.offset.into(),
             flags,
@@ -151,11 +141,10 @@ impl SegmentReads for SegmentFiles {
         None
     }
 
+    #[cfg(target_os = "linux")]
     fn evict(&self, id: SegmentId) {
-        let _closed = self.open.lock().remove(&id);
-        #[cfg(target_os = "linux")]
-        if let Ok(file) = self.file(id) {
-            let _ = rustix::fs::fadvise(&*file, 0, None, rustix::fs::Advice::DontNeed);
+        if let Ok(file) = File::open(self.path(id)) {
+            let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
         }
     }
 
@@ -202,7 +191,6 @@ impl Segments for SegmentFiles {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let _closed = self.open.lock().remove(&id);
         let mut catalog = self.catalog.lock();
         if let Some(bytes) = catalog.sizes.remove(&id) {
             catalog
@@ -225,15 +213,15 @@ impl Segments for SegmentFiles {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::store::block::BlockBuilder;
 
     #[test]
-    fn files_and_unused_blocks_expire() {
+    fn unused_blocks_expire() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, shard) = (SegmentFiles::open(dir.path()).unwrap(), ShardId(101));
-        let number = files.create(shard, b"frames").unwrap();
-        files.file(SegmentId { shard, number }).unwrap();
+        let files = SegmentFiles::open(dir.path()).unwrap();
         let [used, unused] = [b"a", b"b"].map(|key| {
             let mut builder = BlockBuilder::new(1);
             let block = builder.push(key, b"value").unwrap();
@@ -242,11 +230,10 @@ mod tests {
             id
         });
 
-        assert_eq!(files.open.lock().len(), 1);
         for _ in 0..2 {
             files.expire();
             assert!(files.cache.get(used).is_some());
         }
-        assert!(files.cache.get(unused).is_none() && files.open.lock().is_empty());
+        assert!(files.cache.get(unused).is_none());
     }
 }

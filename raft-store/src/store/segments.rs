@@ -87,7 +87,7 @@ pub trait SegmentReads {
         self.read(shard, at).ok()
     }
 
-    /// Makes the next read of a segment find its file and its contents on the disk, not in a cache.
+    /// Makes the next read of a segment find its contents on the disk, not in a cache.
     fn evict(&self, _id: SegmentId) {}
 
     fn cache(&self) -> Option<&BlockCache> {
