@@ -4,7 +4,6 @@ use std::ffi::c_int;
 
 const M_TRIM_THRESHOLD: c_int = -1;
 const M_MMAP_THRESHOLD: c_int = -3;
-const M_ARENA_MAX: c_int = -8;
 
 /// The free bytes at the end of a thread's arena that stay resident. By default they grow to twice the largest block that was freed, and
 /// [`purge`] does not reach them.
@@ -22,9 +21,6 @@ unsafe extern "C" {
 pub(crate) fn tune() {
     mallopt(M_TRIM_THRESHOLD, FREE_END_BYTES_MAX);
     mallopt(M_MMAP_THRESHOLD, ARENA_BLOCK_BYTES_MAX);
-    // By default there are up to eight arenas per core. The blocking threads of a peak create them, and each keeps some of its pages.
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    mallopt(M_ARENA_MAX, cores.try_into().unwrap_or(c_int::MAX));
 }
 
 /// Returns the free pages between blocks.
