@@ -210,30 +210,3 @@ impl Segments for SegmentFiles {
         &self.pins
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::store::block::BlockBuilder;
-
-    #[test]
-    fn unused_blocks_expire() {
-        let dir = tempfile::tempdir().unwrap();
-        let files = SegmentFiles::open(dir.path()).unwrap();
-        let [used, unused] = [b"a", b"b"].map(|key| {
-            let mut builder = BlockBuilder::new(1);
-            let block = builder.push(key, b"value").unwrap();
-            let id = block.summary().id;
-            files.cache.insert(id, Arc::new(block.into()));
-            id
-        });
-
-        for _ in 0..2 {
-            files.expire();
-            assert!(files.cache.get(used).is_some());
-        }
-        assert!(files.cache.get(unused).is_none());
-    }
-}

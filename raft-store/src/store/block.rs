@@ -7,6 +7,7 @@
 //! A block is addressed by its content. Its end is chosen by a hash of the key (content-defined chunking), so replicas that store the
 //! same records cut them into the same blocks, whenever they do it.
 
+mod cache;
 mod packed;
 
 use std::io;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use throng_state::sealing;
 
+pub use self::cache::BlockCache;
 pub(crate) use self::packed::PackedBlock;
 use super::keys::{MapKey, STATE_KEY_BYTES_MAX};
 

@@ -1,6 +1,6 @@
 //! Segments: immutable files of [blocks](super::block), each a plain sequence of zstd frames, and the descriptors that locate a block.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Weak};
@@ -10,16 +10,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::ids::ShardId;
 
-use super::block::{BlockId, PackedBlock, Summary};
+pub use super::block::BlockCache;
+use super::block::Summary;
 
 /// The directory of the segments, within that of a store.
 pub const SEGMENTS_DIR: &str = "segments";
 
 /// The usual size of a segment, and so the cost of removing one old message from the disk.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
-
-/// The memory of one generation of the [`BlockCache`].
-const CACHE_GENERATION_BYTES: usize = 16 * 1024 * 1024;
 
 const DESCRIPTOR_VERSION: u8 = 1;
 
@@ -195,52 +193,5 @@ impl Pins {
     pub(crate) fn is_released(&self, epoch: u64) -> bool {
         let oldest = self.0.lock().ended.iter().find_map(Weak::upgrade);
         oldest.is_none_or(|oldest| *oldest > epoch)
-    }
-}
-
-/// Decompressed blocks, in a two-generation approximation of LRU. Blocks are addressed by content, so no entry is ever outdated.
-#[derive(Debug, Default)]
-pub struct BlockCache(Mutex<Generations>);
-
-#[derive(Debug, Default)]
-struct Generations {
-    young: HashMap<BlockId, Arc<PackedBlock>>,
-    young_bytes: usize,
-    old: HashMap<BlockId, Arc<PackedBlock>>,
-}
-
-impl Generations {
-    /// Returns the old generation, so that the caller frees it outside the lock.
-    fn rotate(&mut self) -> HashMap<BlockId, Arc<PackedBlock>> {
-        self.young_bytes = 0;
-        std::mem::replace(&mut self.old, std::mem::take(&mut self.young))
-    }
-}
-
-impl BlockCache {
-    pub(crate) fn get(&self, id: BlockId) -> Option<Arc<PackedBlock>> {
-        let mut cache = self.0.lock();
-        if let Some(block) = cache.young.get(&id) {
-            return Some(Arc::clone(block));
-        }
-        let block = cache.old.remove(&id)?;
-        drop(cache);
-        self.insert(id, Arc::clone(&block));
-        Some(block)
-    }
-
-    pub(crate) fn insert(&self, id: BlockId, block: Arc<PackedBlock>) {
-        let mut cache = self.0.lock();
-        cache.young_bytes += block.memory_bytes();
-        cache.young.insert(id, block);
-        if cache.young_bytes >= CACHE_GENERATION_BYTES {
-            let _evicted = cache.rotate();
-            drop(cache);
-        }
-    }
-
-    /// Drops the blocks that have not been used since the previous call.
-    pub(crate) fn expire(&self) {
-        let _evicted = self.0.lock().rotate();
     }
 }
