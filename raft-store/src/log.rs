@@ -14,6 +14,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
@@ -44,6 +45,10 @@ pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The maximum number of entries in that tail, with the same exceptions: several group commits, enough for `apply` and for followers
 /// that are up to date.
 const TAIL_ENTRIES_MAX: usize = 1_000;
+
+/// A durable entry leaves that tail after one to two times this. The last entries of a peak are spread over the heap,
+/// and would keep its pages resident for as long as the shard is quiet.
+const TAIL_TIME: Duration = Duration::from_secs(30);
 
 /// A replication read stops after the entry that reaches this size. The limit keeps an append small for the transport, and
 /// bounds the leader's memory for a lagging follower. With its last entry, an append also fits into a WAL record.
@@ -120,6 +125,15 @@ impl Inner {
             let front = self.tail.pop_front();
             self.release_entry(front);
         }
+    }
+
+    /// Drops the entries up to a durable append, except the newest entry.
+    fn expire(&mut self, append: u64) {
+        while self.tail.len() > 1 && self.tail[0].append <= append {
+            let front = self.tail.pop_front();
+            self.release_entry(front);
+        }
+        self.tail.shrink_to(2 * self.tail.len());
     }
 }
 
@@ -201,6 +215,21 @@ impl LogStore {
             }),
             local_id: None,
         })
+    }
+
+    /// Starts the task that applies [`TAIL_TIME`]. It needs a runtime, and ends with the log.
+    pub(crate) fn spawn_expiry(&self) {
+        let weak = Arc::downgrade(&self.shared.inner);
+        tokio::spawn(async move {
+            let mut durable = 0;
+            loop {
+                tokio::time::sleep(TAIL_TIME).await;
+                let Some(inner) = weak.upgrade() else { return };
+                let mut inner = inner.lock();
+                inner.expire(durable);
+                durable = inner.durable_append;
+            }
+        });
     }
 
     /// The replica's member id, if one is stored.

@@ -172,6 +172,7 @@ impl NodeStore {
         let (log, state) = self.spool.run(load).await.map_err(shard_error)?;
         state.delete_stale_generations().await.map_err(shard_error)?;
         self.states.lock().insert(shard, Arc::downgrade(&state));
+        log.spawn_expiry();
         Ok(Shard {
             log,
             state_machine: StateMachine::new(Arc::clone(&state), observer, self.bounds),

@@ -1,6 +1,7 @@
 //! The data of a replica after a restart, and its handling of corrupt records.
 
 use std::path::Path;
+use std::time::Duration;
 
 use crate::support::{SHARD, Seen, append, apply, blank, dump, heed, model, normal, put_app, settled, shard};
 use bytes::Bytes;
@@ -128,7 +129,7 @@ async fn a_log_larger_than_the_tail_in_memory_is_read_whole_and_in_bounded_parts
 }
 
 #[tokio::test]
-async fn only_the_last_thousand_small_entries_stay_in_memory() {
+async fn only_the_last_thousand_small_entries_stay_in_memory_and_only_for_a_minute() {
     let dir = TempDir::new().unwrap();
     let mut shard = shard(&heed(dir.path()), dir.path()).await;
     let commands = commands(1_200);
@@ -144,6 +145,16 @@ async fn only_the_last_thousand_small_entries_stay_in_memory() {
         _ => false,
     };
     assert_eq!(read.iter().zip(&commands).position(is_cached), Some(200));
+
+    tokio::time::pause();
+    let mut ticks = tokio::time::interval(Duration::from_secs(61));
+    for _ in 0..2 {
+        ticks.tick().await;
+    }
+    tokio::time::resume();
+    let read = read_all(&mut shard).await;
+    assert_eq!(read, log);
+    assert_eq!(read.iter().zip(&commands).position(is_cached), Some(1_199));
 }
 
 #[tokio::test]
