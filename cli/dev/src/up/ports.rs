@@ -69,14 +69,14 @@ fn free_at(port: u16) -> io::Result<SocketAddr> {
     TcpListener::bind(addr).map(|_| addr)
 }
 
-/// Reserves the ports of a cluster's nodes until it is dropped, so that another `up` does not pick one while its node is restarting.
+/// Reserves the ports of a cluster until it is dropped, so that another `up` does not pick one while its server is starting.
 #[derive(Debug)]
 pub struct Reservation {
     _udp: Vec<UdpSocket>,
     _tcp: Vec<TcpSocket>,
 }
 
-/// Binds each port for the protocol (UDP or TCP) that its node does not use, since [`find_free`] picks only ports that are free for both.
+/// Binds each port for the protocol (UDP or TCP) that its server does not use, since [`find_free`] picks only ports that are free for both.
 /// A failed bind is ignored: another program then holds the port, which keeps [`find_free`] from picking it just as well.
 pub fn reserve(layout: &Layout) -> Reservation {
     let mut udp = Vec::new();
@@ -87,6 +87,8 @@ pub fn reserve(layout: &Layout) -> Reservation {
             Port::Observe | Port::ServerApi | Port::WebSocket => udp.extend(UdpSocket::bind(addr)),
         }
     }
+    let own = layout.page.iter().map(|page| page.addr).chain(layout.files);
+    udp.extend(own.flat_map(UdpSocket::bind));
     Reservation { _udp: udp, _tcp: tcp }
 }
 
@@ -226,21 +228,17 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let locked = layout::acquire(dir.path(), layout::Size::new(1, 1), false).expect("held");
         let reservation = reserve(&locked.layout);
-        let mut ports = 0;
         for (name, process) in locked.layout.processes() {
             assert_eq!(ports_in_use(process), [], "{name} finds its own ports taken");
-            for addr in process.addresses() {
-                ports += 1;
-                assert!(free_at(addr.port()).is_err(), "{addr} of {name} is given away");
-            }
         }
-        assert_eq!(ports, 6);
+        // Those of the two nodes, of the web page and of the file server.
+        let all = locked.layout.addresses();
+        assert_eq!(all.len(), 8);
+        for addr in &all {
+            assert!(free_at(addr.port()).is_err(), "{addr} is given away");
+        }
         drop(reservation);
-        let mut all = locked
-            .layout
-            .processes()
-            .flat_map(|(_, process)| process.addresses());
-        assert!(all.all(|addr| free_at(addr.port()).is_ok()));
+        assert!(all.iter().all(|addr| free_at(addr.port()).is_ok()));
     }
 
     #[tokio::test]
