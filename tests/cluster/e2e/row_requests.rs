@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use throng_client::{Client, Code, DeviceId, ReadUpTo};
+use throng_client::{Class, Client, Code, DeviceId, ReadUpTo};
 use throng_cluster::sdk::reach;
 use throng_protocol::cluster::{ChannelPrefsChange, ListVersion};
 use throng_protocol::frame::{self, Frame};
@@ -15,7 +15,7 @@ use throng_protocol::message::{
     ReadList, UNSENT,
 };
 use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::support::{Cluster, Room, TempCluster, channel, group, position, read_at};
 
@@ -122,10 +122,18 @@ impl Device {
         }
     }
 
+    /// Repeats a request that has timed out, as a client must. Only the last attempt counts.
     async fn list(&mut self, read: ReadList) -> List {
-        match self.ask(|request| ReadList { request, ..read }).await {
-            Message::List(list) => list,
-            other => panic!("{other:?}"),
+        let (bytes, deadline) = (self.bytes, Instant::now() + PATIENCE);
+        loop {
+            let read = read.clone();
+            match self.ask(|request| ReadList { request, ..read }).await {
+                Message::List(list) => return list,
+                Message::Error(error) if error.class == Class::Retryable && Instant::now() < deadline => {
+                    self.bytes = bytes;
+                }
+                other => panic!("{other:?}"),
+            }
         }
     }
 
