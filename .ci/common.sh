@@ -26,16 +26,27 @@ long_tests=(
     conformance::the_wrappers_of_the_rust_sdk_pass_a_sample
     fallback::the_native_sdks_pass_the_scenario_over_wss
     gathered_backup::a_backup_during_a_replay_and_a_move
+    history::imported_history_survives_kills
     kotlin::the_page_the_example_and_the_tests_of_the_library_run
+    package::an_unprivileged_user_runs_a_cluster
+    replays::a_moved_and_an_added_shard
+    replays::changed_messages_converge
+    replays::kicks_fence_every_channel
     row_requests::an_idle_edge_replays_no_updates
+    shard_loss::a_shard_that_lost_two_disks
+    shards::shards_are_placed_and_one_that_loses_all_replicas
     tokens::an_edge_accepts_the_token_of_each_example_in_the_manual
+    web::a_browser_runs_the_web_app_at_desktop_and_phone_width
     web::a_browser_runs_the_web_apps_shell_and_message_log
-    web::the_web_sdk_passes_its_vector_client_list_and_size_tests
-    web::the_manual_and_the_examples_run_with_the_installed_client
-    web::the_tutorial_runs_in_an_empty_directory
-    web::two_users_chat_in_a_host_of_the_installed_kit
-    web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links
     web::a_window_loses_no_message_that_it_cannot_send_or_store
+    web::firefox_sends_and_receives
+    web::staff_moderate_in_the_console
+    web::the_manual_and_the_examples_run_with_the_installed_client
+    web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links
+    web::the_tutorial_runs_in_an_empty_directory
+    web::the_web_sdk_passes_its_vector_client_list_and_size_tests
+    web::two_people_chat_in_browsers
+    web::two_users_chat_in_a_host_of_the_installed_kit
 )
 
 # For `cargo check` and clippy, whose --all-targets omits the targets with `test = false`. The profile `test` adds the unit tests.
