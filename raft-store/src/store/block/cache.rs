@@ -11,8 +11,11 @@ use parking_lot::Mutex;
 
 use super::{BlockId, PackedBlock};
 
-/// The memory of one generation, if all of its blocks are admitted.
+/// The memory of one generation.
 const GENERATION_BYTES: usize = 16 * 1024 * 1024;
+
+/// What the record of a first miss counts for. It bounds their number, and a generation still outlasts a scan of about 800 MB.
+const MISS_BYTES: usize = 1024;
 
 /// The blocks that are kept after their first miss: enough for the further lookups of a query, and for its next attempt.
 const PROBATION_BLOCKS_MAX: usize = 16;
@@ -65,10 +68,9 @@ impl BlockCache {
             }
             cache.probation.push_back((id, Arc::clone(&block)));
         }
-        let bytes = block.memory_bytes();
-        if cache.young.insert(id, is_repeat.then_some(block)).is_none() {
-            cache.young_bytes += bytes;
-        }
+        let admitted = is_repeat.then_some(block);
+        cache.young_bytes += admitted.as_ref().map_or(MISS_BYTES, |block| block.memory_bytes());
+        cache.young.insert(id, admitted);
         if cache.young_bytes >= GENERATION_BYTES {
             let _evicted = cache.rotate();
             drop(cache);
@@ -86,12 +88,12 @@ impl BlockCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::block::BlockBuilder;
+    use crate::store::block::{BLOCK_BYTES, BlockBuilder};
 
     /// Whether the cache has had the block with this number.
     fn read(cache: &BlockCache, number: usize) -> bool {
         let block = BlockBuilder::new(1)
-            .push(&number.to_be_bytes(), b"value")
+            .push(&number.to_be_bytes(), &[0; BLOCK_BYTES])
             .unwrap();
         let id = block.summary().id;
         let is_hit = cache.get(id).is_some();
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_keeps_only_its_last_blocks_and_a_second_miss_admits_one() {
+    fn a_scan_keeps_only_its_last_blocks_and_evicts_none_that_has_missed_twice() {
         let cache = BlockCache::default();
         for number in 0..100 {
             assert_eq!([read(&cache, number), read(&cache, number)], [false, true]);
@@ -110,7 +112,8 @@ mod tests {
         let first_kept = 100 - PROBATION_BLOCKS_MAX;
         assert!((first_kept..100).all(|number| read(&cache, number)));
         assert!((0..first_kept).all(|number| !read(&cache, number)));
-        assert!((100..200).all(|number| !read(&cache, number)));
+        let long_scan = 100..100 + 3 * GENERATION_BYTES / BLOCK_BYTES;
+        assert!(long_scan.into_iter().all(|number| !read(&cache, number)));
         assert!((0..first_kept).all(|number| read(&cache, number)));
     }
 
