@@ -80,6 +80,7 @@ struct Inner {
     tail_bytes: usize,
     appends: u64,
     durable_append: u64,
+    truncations: u64,
     /// The number of purges that were submitted as late changes and are not durable yet.
     deferred_purges: usize,
     segments: Segments,
@@ -400,7 +401,7 @@ impl LogReader {
     fn entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
         let shared = &*self.shared;
         shared.health.check_io()?;
-        let (start, end, mut recent) = {
+        let (start, end, mut recent, truncations) = {
             let inner = shared.inner.lock();
             let start = start.max(inner.first);
             let end = end.min(inner.end());
@@ -423,7 +424,7 @@ impl LogReader {
                 )
                 .map(|tail| tail.entry.clone())
                 .collect();
-            (start, end, recent)
+            (start, end, recent, inner.truncations)
         };
         let stored_end = recent.first().map_or(end, |first| first.log_id.index);
         let mut entries = Vec::new();
@@ -436,6 +437,10 @@ impl LogReader {
             let to = keys::log(shared.shard, stored_end);
             for (key, record) in shared.store.scan(Table::Log, &from, &to, limit)? {
                 entries.push(open_entry(&*shared.store, &shared.health, &key, &record)?);
+            }
+            // A truncation during the scan may have deleted or replaced some of them.
+            if shared.inner.lock().truncations != truncations {
+                return self.entries(start, end, bytes);
             }
         }
         let complete = entries.len() as u64 == stored_end - start;
@@ -643,6 +648,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let back = inner.tail.pop_back();
                 inner.release_entry(back);
             }
+            inner.truncations += 1;
             inner.segments.truncate(keep_end);
             inner.last = last_log_id.max(inner.purged);
             inner.first = inner.first.min(inner.end());

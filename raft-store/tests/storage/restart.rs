@@ -3,8 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::{SHARD, Seen, append, apply, blank, dump, heed, model, normal, put_app, settled, shard};
+use crate::support::{
+    RacingStore, SHARD, Seen, append, apply, blank, dump, heed, model, normal, put_app, settled, shard,
+};
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftStateMachine};
 use tempfile::TempDir;
 use throng_protocol::placement::Plane;
@@ -155,6 +158,25 @@ async fn only_the_last_thousand_small_entries_stay_in_memory_and_only_for_a_minu
     let read = read_all(&mut shard).await;
     assert_eq!(read, log);
     assert_eq!(read.iter().zip(&commands).position(is_cached), Some(1_199));
+}
+
+#[tokio::test]
+async fn a_truncation_during_a_read_is_no_corruption() {
+    let dir = TempDir::new().unwrap();
+    let inner = heed(dir.path());
+    let store = RacingStore::new(inner.clone());
+    let mut log = shard(&(store.clone() as _), dir.path()).await.log;
+    let appended = entries(1, 1, &commands(1_200));
+    append(&mut log, appended.clone()).await.unwrap();
+    let mut reader = log.get_log_reader().await;
+    *store.before_scan.lock() = Some(Box::new(move || {
+        let truncated = log.truncate_after(Some(log_id(1, 10))).now_or_never();
+        truncated.unwrap().unwrap();
+        let (done, durable) = std::sync::mpsc::channel();
+        inner.submit(Batch::new(), Box::new(move |result| done.send(result).unwrap()));
+        durable.recv().unwrap().unwrap();
+    }));
+    assert_eq!(reader.try_get_log_entries(1..100).await.unwrap(), appended[..10]);
 }
 
 #[tokio::test]

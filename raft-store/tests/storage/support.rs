@@ -307,6 +307,43 @@ impl Store for TornStore {
     as_inner!();
 }
 
+/// Runs a function before its next scan, as another thread could.
+pub struct RacingStore {
+    inner: Arc<dyn Store>,
+    pub before_scan: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+}
+
+impl std::fmt::Debug for RacingStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+impl RacingStore {
+    pub fn new(inner: Arc<dyn Store>) -> Arc<Self> {
+        let before_scan = Mutex::default();
+        Arc::new(Self { inner, before_scan })
+    }
+}
+
+impl Store for RacingStore {
+    fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure> {
+        self.inner.read(work)
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
+        let race = self.before_scan.lock().take();
+        race.into_iter().for_each(|race| race());
+        self.inner.scan(table, from, to, limit)
+    }
+
+    fn submit(&self, batch: Batch, on_durable: OnDurable) {
+        self.inner.submit(batch, on_durable);
+    }
+
+    as_inner!();
+}
+
 /// Holds batches back until they are released, like a disk whose fsyncs hang.
 #[derive(Debug)]
 pub struct HeldStore {
