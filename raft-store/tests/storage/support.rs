@@ -333,7 +333,9 @@ impl Store for RacingStore {
 
     fn scan(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
         let race = self.before_scan.lock().take();
-        race.into_iter().for_each(|race| race());
+        if let Some(race) = race {
+            race();
+        }
         self.inner.scan(table, from, to, limit)
     }
 

@@ -112,8 +112,8 @@ mod tests {
         let first_kept = 100 - PROBATION_BLOCKS_MAX;
         assert!((first_kept..100).all(|number| read(&cache, number)));
         assert!((0..first_kept).all(|number| !read(&cache, number)));
-        let long_scan = 100..100 + 3 * GENERATION_BYTES / BLOCK_BYTES;
-        assert!(long_scan.into_iter().all(|number| !read(&cache, number)));
+        let mut long_scan = 100..100 + 3 * GENERATION_BYTES / BLOCK_BYTES;
+        assert!(long_scan.all(|number| !read(&cache, number)));
         assert!((0..first_kept).all(|number| read(&cache, number)));
     }
 
