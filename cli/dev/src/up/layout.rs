@@ -152,12 +152,16 @@ impl Layout {
         names.zip(self.cores.iter().chain(&self.edges))
     }
 
+    /// The listen addresses of `up` itself: the web page and the file server.
+    pub fn own_addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.page.iter().map(|page| page.addr).chain(self.files)
+    }
+
     /// All listen addresses, also those of `up` itself.
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        let local_addrs = self.page.iter().map(|page| page.addr).chain(self.files);
         self.processes()
             .flat_map(|(_, process)| process.addresses())
-            .chain(local_addrs)
+            .chain(self.own_addresses())
             .collect()
     }
 

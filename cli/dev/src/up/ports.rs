@@ -87,8 +87,7 @@ pub fn reserve(layout: &Layout) -> Reservation {
             Port::Observe | Port::ServerApi | Port::WebSocket => udp.extend(UdpSocket::bind(addr)),
         }
     }
-    let own = layout.page.iter().map(|page| page.addr).chain(layout.files);
-    udp.extend(own.flat_map(UdpSocket::bind));
+    udp.extend(layout.own_addresses().flat_map(UdpSocket::bind));
     Reservation { _udp: udp, _tcp: tcp }
 }
 
