@@ -1,5 +1,5 @@
 // The provider: it holds the route, the dialogs and the notices, and runs the work that continues in every view.
-import type { Client } from '@throng/client';
+import type { Client, State } from '@throng/client';
 import { ThrongProvider } from '@throng/client/react';
 import { type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, useSyncExternalStore } from 'react';
 import { syncDrafts } from './composer/drafts.ts';
@@ -15,10 +15,7 @@ import { startPictureRevalidation } from './state/pictureCache.ts';
 import { copyOf, isSameRoute } from './state/route.ts';
 import { isStorageFull, storeName } from './state/session.ts';
 import { useStore } from './state/store.ts';
-import { translate } from './strings.ts';
-
-const DISCONNECTED = 'You are disconnected. Reload the page to continue.';
-const UNREACHABLE = 'The server cannot be reached. Check your connection and try again.';
+import { type TextKey, translate } from './strings.ts';
 
 /** Makes a client available to the kit's components and to the SDK's hooks. It renders no element of its own. */
 export function ChatProvider(props: ChatProviderProps): ReactElement {
@@ -26,8 +23,7 @@ export function ChatProvider(props: ChatProviderProps): ReactElement {
   const user = useClientText(client, () => client?.user || options.user);
   const why = useClientText(client, () => client && failureOf(client));
   useEffect(() => void (why && console.warn(`throng: ${why}`)), [why]);
-  const problem = client?.state.is === 'closed' ? DISCONNECTED : client && isTokenRefused(client.state) ? TOKEN_REFUSED : UNREACHABLE;
-  const failure = why && !user ? translate(problem, {}, options.strings).join('') : '';
+  const failure = client && why && !user ? translate(failureTextOf(client.state), {}, options.strings).join('') : '';
   // biome-ignore lint/correctness/useExhaustiveDependencies: other properties must not replace the state
   const kit = useMemo(() => (client && user ? new Kit(new ProviderState(client, user, props)) : undefined), [client, user]);
   if (kit) kit.provider.options = props;
@@ -51,9 +47,16 @@ export function ChatProvider(props: ChatProviderProps): ReactElement {
   );
 }
 
-/** The reason for the developer, if the first connection fails or a token is refused. */
+/** The reason for the developer, if the first connection fails, or a token is refused or is another user's. */
 function failureOf({ state, user }: Client): string {
-  return state.is !== 'open' && state.code !== 'closed' && (!user || isTokenRefused(state)) ? (state.why ?? '') : '';
+  if (state.is === 'open' || state.code === 'closed') return '';
+  return !user || isTokenRefused(state) || state.code === 'other_user' ? (state.why ?? '') : '';
+}
+
+/** What the user reads if the first connection fails. */
+function failureTextOf(state: State): TextKey {
+  if (state.is === 'closed') return state.code === 'suspended' ? 'Your account is suspended.' : 'The server has refused the connection.';
+  return isTokenRefused(state) ? TOKEN_REFUSED : 'The server cannot be reached. Check your connection and try again.';
 }
 
 /** Follows a text in the client's state. It is empty on a server and during hydration. */

@@ -1,5 +1,5 @@
 // Drafts. Every keystroke is saved in the browser, and the cluster gets a copy for the user's other devices, unless it is a thread's.
-import type { Entry, Position, ThrongError } from '@throng/client';
+import { type Entry, type Position, ThrongError } from '@throng/client';
 import { byteLength } from '../format.ts';
 import type { Kit } from '../kit.ts';
 import type { ConversationId } from '../options.ts';
@@ -69,11 +69,18 @@ export function endEdit(kit: Kit, conversation: ConversationId, seq: number): vo
 /** The cluster has only the beginning of a long draft, cut between two characters. */
 const isCopyOf = (remote: string, text: string): boolean => remote === text || (byteLength(remote) > REMOTE_BYTES_MAX - 4 && text.startsWith(remote));
 
+/** The cluster's copy. The read may have waited for the first connection, and so for a token that is another user's. */
+async function readRemote(kit: Kit, { group, channel }: ConversationId, signal?: AbortSignal): Promise<string> {
+  const text = await kit.client.draft(group, channel, { signal });
+  if (kit.client.user !== kit.user) throw new ThrongError('other_user', `the draft belongs to ${kit.user}`);
+  return text;
+}
+
 /** Adopts the draft of another device, unless this one has newer text. */
 export async function fetchDraft(kit: Kit, conversation: ConversationId): Promise<void> {
   const before = draftOf(kit, conversation);
   if (before.isDirty || conversation.root) return;
-  const text = await kit.client.draft(conversation.group, conversation.channel).catch(() => before.text);
+  const text = await readRemote(kit, conversation).catch(() => before.text);
   const current = draftOf(kit, conversation);
   if (isCopyOf(text, before.text) || current.isDirty || current.text !== before.text) return;
   forgetPicks(kit, conversation.group, text);
@@ -83,7 +90,7 @@ export async function fetchDraft(kit: Kit, conversation: ConversationId): Promis
 /** Saves a text, unless that would overwrite unseen text of another device. The draft then gets both, and is saved later. */
 async function upload(kit: Kit, conversation: ConversationId, text: string, signal: AbortSignal): Promise<void> {
   const before = draftOf(kit, conversation);
-  const remote = await kit.client.draft(conversation.group, conversation.channel, { signal });
+  const remote = await readRemote(kit, conversation, signal);
   // Reads can complete in any order.
   if (signal.aborted) return;
   const current = draftOf(kit, conversation);

@@ -141,6 +141,9 @@ export async function resumeSending(kit: Kit): Promise<void> {
   queue(kit).isResumed = true;
   const unsent = Object.entries(journal(kit).store.get());
   const stored = new Set((await kit.client.store.outgoing()).map(({ id }) => String(id)));
+  // Until the first connection, the user is only the host's claim. A client that has a user sends nothing with the token of another.
+  if (unsent.length > 0) kit.client.user ||= kit.user;
+  if (kit.client.user !== kit.user) return;
   for (const [key, messages] of unsent) {
     for (const message of messages) {
       if (stored.has(message.id)) removeFromJournal(kit, conversationOf(key), message.id);

@@ -10,7 +10,7 @@ const [epoch = 0, seq = 0] = root.split('-').map(Number);
 
 const custom: Partial<ChatProviderProps> = {
   theme: theme as 'light' | 'dark',
-  ...(known && { user }),
+  ...(known && { user: known }),
   locale: 'zh-CN',
   strings: { ...zhCN, '{count} replies': { other: '共 {count} 条' } },
   avatarUrl: ({ avatarUrl }) => avatarUrl && new URL(avatarUrl).pathname,
