@@ -17,6 +17,10 @@ import { isStorageFull, storeName } from './state/session.ts';
 import { useStore } from './state/store.ts';
 import { type TextKey, translate } from './strings.ts';
 
+const SUSPENDED = 'Your account is suspended.';
+const UNAVAILABLE = 'The chat is not available.';
+const UNREACHABLE = 'The server cannot be reached. Check your connection and try again.';
+
 /** Makes a client available to the kit's components and to the SDK's hooks. It renders no element of its own. */
 export function ChatProvider(props: ChatProviderProps): ReactElement {
   const { client, route, children, ...options } = props;
@@ -47,16 +51,15 @@ export function ChatProvider(props: ChatProviderProps): ReactElement {
   );
 }
 
-/** The reason for the developer, if the first connection fails, or a token is refused or is another user's. */
+/** The reason for the developer, if the first connection fails or a token is refused. */
 function failureOf({ state, user }: Client): string {
-  if (state.is === 'open' || state.code === 'closed') return '';
-  return !user || isTokenRefused(state) || state.code === 'other_user' ? (state.why ?? '') : '';
+  return state.is !== 'open' && state.code !== 'closed' && (!user || isTokenRefused(state)) ? (state.why ?? '') : '';
 }
 
 /** What the user reads if the first connection fails. */
 function failureTextOf(state: State): TextKey {
-  if (state.is === 'closed') return state.code === 'suspended' ? 'Your account is suspended.' : 'The server has refused the connection.';
-  return isTokenRefused(state) ? TOKEN_REFUSED : 'The server cannot be reached. Check your connection and try again.';
+  if (state.is === 'closed') return state.code === 'suspended' ? SUSPENDED : UNAVAILABLE;
+  return isTokenRefused(state) ? TOKEN_REFUSED : UNREACHABLE;
 }
 
 /** Follows a text in the client's state. It is empty on a server and during hydration. */

@@ -67,10 +67,7 @@ export interface ChatProviderProps {
   /** While it is `undefined`, as on a server, the components are empty boxes. The provider does not close it. */
   client: Client | undefined;
   children?: ReactNode;
-  /**
-   * The token's user. With it, the chat appears before the first connection.
-   * If the token is another user's and this one has unsent messages, the client closes with `other_user`.
-   */
+  /** The token's user. With it, the chat appears before the first connection. This user's messages wait until the client confirms the name. */
   user?: string | undefined;
   /** The prefix of the keys in Web Storage, which also contain the user. By default `throng`. */
   storageName?: string | undefined;

@@ -215,7 +215,7 @@ export default {
   'This name is taken.': '此名称已被使用。',
   'This channel is archived, so it is read-only.': '此频道已归档，只能查看。',
   'This channel does not exist, or you have no access to it.': '此频道不存在，或你无权访问。',
-  'The server has refused the connection.': '服务器拒绝了连接。',
+  'The chat is not available.': '聊天不可用。',
   'You are disconnected. Reload the page to continue.': '连接已断开。请刷新页面以继续。',
   'You do not have permission to do this.': '你没有执行此操作的权限。',
   'This is over a limit that the group has set.': '超出了群组设置的限制。',

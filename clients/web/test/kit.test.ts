@@ -352,27 +352,31 @@ test('a box says so if the first connection fails, and the console has the reaso
 
 test('a box says so if the edge refuses the page’s origin', async (context) => {
   const user = await User.visit(context, browser, DESKTOP, 'visitor', 'about:blank');
-  await user.page.goto(`http://127.0.0.1:${port}/shop.html`);
-  await user.sees('.throng > [role=alert]', 'The server has refused the connection.');
+  for (const [known, notice] of Object.entries({ '': '.throng > [role=alert]', ann: '.connection' })) {
+    await user.page.goto(`http://127.0.0.1:${port}/parts.html?user=ann&group=cafe&root=1-1&known=${known}`);
+    await user.sees(notice, '聊天不可用。');
+  }
 });
 
 test('the unsent text of the user whom the host names is not sent with the token of another', async (context) => {
   const [named, actual] = [unique('id'), unique('id')];
   const group = await Group.create([named, actual]);
   const user = await User.visit(context, browser, DESKTOP, 'visitor', `${origin}/plain.html`);
-  const log = new Output();
-  user.page.on('console', (message) => log.add(message.text()));
   const [key, journal] = [`throng ${named}\njournal`, JSON.stringify({ [`${group.name}\ngeneral`]: [{ id: '1', text: 'secret', at: Date.now() }] })];
   await user.page.evaluate((key, journal) => localStorage.setItem(key, journal), key, journal);
   const open = (token: string): Promise<unknown> => user.page.goto(`${origin}/parts.html?user=${token}&group=${group.name}&root=1-1&known=${named}`);
   await open(actual);
-  await log.has(new RegExp(`throng: .* ${named}, but the token is for ${actual}`));
+  await has(user, '.list .row');
+  await user.click('.open textarea');
+  await user.type('Hello');
+  await keys(user, 'Enter');
+  await user.until('a sent message', (key) => localStorage.getItem(key) === '{}', `throng ${actual}\njournal`);
   await open(named);
   await user.until('an empty journal', (key) => localStorage.getItem(key) === '{}', key);
-  const { messages } = await group.api<{ messages: { sender: string }[] }>('GET', 'channels/general/messages');
+  const { messages } = await group.api<{ messages: { sender: string; text: string }[] }>('GET', 'channels/general/messages');
   assert.deepEqual(
-    messages.map(({ sender }) => sender),
-    [named],
+    messages.map(({ sender, text }) => `${sender}: ${text}`),
+    [`${actual}: Hello`, `${named}: secret`],
   );
 });
 

@@ -9,7 +9,7 @@ import type { ConversationId } from '../options.ts';
 import { ERASED_USER } from '../people/direct.ts';
 import { directoryOf, PROFILES_MAX } from '../people/directory.ts';
 import { handleOf, shownLabel } from '../people/person.ts';
-import { ChannelTable, conversationOf, perClient } from '../state/session.ts';
+import { ChannelTable, conversationOf, isOwnClient, perClient } from '../state/session.ts';
 import { restoreText } from './drafts.ts';
 import { resolvePicks, withDisplayNames } from './picks.ts';
 
@@ -104,6 +104,7 @@ function removeFromJournal(kit: Kit, conversation: ConversationId, id: string): 
 
 function transmit(kit: Kit, conversation: ConversationId, { id, text: input, quote, mayMentionAll, alsoInChannel, files }: JournalEntry): void {
   enqueue(kit, async () => {
+    if (!(await isOwnClient(kit))) return;
     const { text, mentions } = await resolveText(kit, conversation, input, mayMentionAll);
     mentions.users = [...new Set([...(await authorOf(kit.client, conversation, quote)), ...mentions.users])].slice(
       0,
@@ -141,9 +142,6 @@ export async function resumeSending(kit: Kit): Promise<void> {
   queue(kit).isResumed = true;
   const unsent = Object.entries(journal(kit).store.get());
   const stored = new Set((await kit.client.store.outgoing()).map(({ id }) => String(id)));
-  // Until the first connection, the user is only the host's claim. A client that has a user sends nothing with the token of another.
-  if (unsent.length > 0) kit.client.user ||= kit.user;
-  if (kit.client.user !== kit.user) return;
   for (const [key, messages] of unsent) {
     for (const message of messages) {
       if (stored.has(message.id)) removeFromJournal(kit, conversationOf(key), message.id);

@@ -1,7 +1,7 @@
 // Pictures in Cache Storage, by user, message and file id. The browser's own cache misses after a reload, because each signed URL differs.
 import { attachmentKind, type ThrongError } from '@throng/client';
 import type { Kit } from '../kit.ts';
-import { isSigningOut, perClient } from './session.ts';
+import { isOwnClient, isSigningOut, perClient } from './session.ts';
 
 /** For all users of this browser together; the oldest entry is evicted. One request revalidates this many messages. */
 const PICTURES_MAX = 200;
@@ -78,7 +78,7 @@ export function startPictureRevalidation(kit: Kit, owner: string): () => void {
   const run = async (): Promise<void> => {
     if (isRunning) return;
     isRunning = true;
-    await revalidate(kit, owner);
+    if (await isOwnClient(kit)) await revalidate(kit, owner);
     isRunning = false;
   };
   const timer = setInterval(run, REVALIDATE_MS);

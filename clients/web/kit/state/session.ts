@@ -18,6 +18,12 @@ export function perClient<T>(create: (kit: Kit) => T): (kit: Kit) => T {
   };
 }
 
+/** Whether the client acts as the kit's user, which may be only the host's claim. If the client knows no user, this waits for its first connection. */
+export async function isOwnClient({ client, user }: Kit): Promise<boolean> {
+  if (!client.user) await client.opened().catch(() => {});
+  return client.user === user;
+}
+
 /** The name of the user's storage. */
 export const storeName = (kit: Kit): string => `${kit.options.storageName ?? 'throng'} ${kit.user}`;
 

@@ -78,9 +78,12 @@ function ConnectionStatus(): ReactNode {
   // A pending message and a search explain their own waits.
   const limit = useRateLimits().find((rateLimit) => !delaysSends(rateLimit) && rateLimit.kind !== 'search');
   if (useStore(kit.provider.boxes)[0] !== kit.box) return null;
+  // A reload does not help a client that has never connected.
+  const isRefused = state.is === 'closed' && !kit.client.user && state.code !== 'closed' && state.code !== 'suspended';
   return (
     <div className="connection" role="status">
-      {state.is === 'closed' && state.code !== 'closed' && (
+      {isRefused && <p>{kit.t('The chat is not available.')}</p>}
+      {state.is === 'closed' && state.code !== 'closed' && !isRefused && (
         <p>
           {state.code === 'suspended' ? kit.t('Your account is suspended{until}.', { until: endOf(kit, state.why) }) : kit.t('You are disconnected.')}
           <button type="button" className="link" onClick={() => location.reload()}>
